@@ -1,11 +1,14 @@
-"""What every process that runs tests needs: its own ports for clusters, and signals that work."""
+"""What every process that runs tests needs: its own ports, signals that work, and quiet."""
 
 from __future__ import annotations
 
 import os
 import signal
 
+import pytest
+
 from cluster.spec import PORTS_VARIABLE, port_range
+from tests.timing import machine
 
 worker = os.environ.get("PYTEST_XDIST_WORKER", "")
 if worker and PORTS_VARIABLE not in os.environ:
@@ -18,3 +21,11 @@ if worker and PORTS_VARIABLE not in os.environ:
 # tests start and interrupt. A handler is not inherited.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture(autouse=bool(worker))
+def _alone_if_repeated(request, tmp_path_factory):
+    """The same neighbour would make a test too slow a second and a third time."""
+    is_repeated = getattr(request.node, "execution_count", 1) > 1
+    with machine(tmp_path_factory.getbasetemp().parent, alone=is_repeated):
+        yield

@@ -1,11 +1,16 @@
 """Limits of time.
 
 A busy machine adds to every time and takes away from none. So a test that finds one too long is run
-again, twice at most (`--reruns` in setup.cfg); for any other failure it is not. Assert first
-what may never be wrong, then the time.
+again, twice at most (`--reruns` in setup.cfg), with no other test beside it; for any other failure
+it is not. Assert first what may never be wrong, then the time.
 """
 
 from __future__ import annotations
+
+import fcntl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 
 class TooLong(AssertionError):
@@ -16,3 +21,18 @@ def assert_time(took: float, limit: float, what: str) -> None:
     """Both in the same unit. Not inside of a task group, which would wrap the error."""
     if took >= limit:
         raise TooLong(f"{what}: {took:.4g}, the limit is {limit:.4g}")
+
+
+@contextmanager
+def machine(directory: Path, *, alone: bool) -> Iterator[None]:
+    """Shared by all who name this directory. Who wants it alone waits until the others have left,
+    in the door, so that nobody new comes in meanwhile."""
+    with (directory / "machine.lock").open("a") as room:
+        with (directory / "door.lock").open("a") as door:
+            fcntl.flock(door, fcntl.LOCK_EX)
+            fcntl.flock(room, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
+            fcntl.flock(door, fcntl.LOCK_UN)
+        try:
+            yield
+        finally:
+            fcntl.flock(room, fcntl.LOCK_UN)  # to close is not enough if a test has forked
