@@ -6,8 +6,11 @@ never harms agreement (docs/protocol.md, rule 2).
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from racos.core.messages import Beat
 from racos.core.pace import Smoothed
+from racos.core.quorum import bits
 from racos.core.trips import Trips
 
 SUSPICION_TIMES_MAX = 4  # no peer is given more than this much of the configured silence
@@ -15,6 +18,15 @@ SUSPICION_TRIPS = 2  # nor less than these round trips, up to there
 PENALTY_SECONDS_MIN = 0.25
 PENALTY_SECONDS_MAX = 8.0
 BEHIND_WINDOWS = 2  # more than one, as beats tell of a frontier that has moved on since
+LAPS_MAX = 4  # one that always lags must get its lane back all the same
+
+
+class _Lap(NamedTuple):
+    """A stretch of history that a peer which was away has to apply."""
+
+    goal: int  # this replica's frontier when it began
+    since: float
+    number: int
 
 
 class Peers:
@@ -26,8 +38,10 @@ class Peers:
         "_down",
         "_gaps",
         "_heard",
+        "_laps",
         "_penalty",
         "_reach",
+        "_returning",
         "_silent",
         "_slow_until",
         "blames",
@@ -60,6 +74,8 @@ class Peers:
         self.frontiers = [0] * total  # by their own word; 0: nothing is known
         self._reach = BEHIND_WINDOWS * rounds_max * total  # positions
         self._behind = 0  # bit set of those further below this replica's frontier than that
+        self._returning = 0  # bit set of those that were away, and have not caught up since
+        self._laps: dict[int, _Lap] = {}  # of each of them
         self._silent = 0  # bit set of those that say themselves that they have no memory
         self.wholes = [0] * total  # likewise (Beat.whole), as last said since this one started
 
@@ -100,6 +116,22 @@ class Peers:
         for peer, other in enumerate(self.frontiers):
             if 0 < other < frontier - self._reach:
                 self._behind |= 1 << peer
+
+    def follow_returns(self, now: float) -> None:
+        """Who was away is heard again long before it can take part. It has caught up when it gets
+        to where this replica was a moment ago: to where it is, it never gets under load."""
+        away = self.suspected(now) | self._behind
+        own = self.frontiers[self.me]
+        for peer in bits(away | self._returning):
+            if away >> peer & 1:
+                self._laps[peer] = _Lap(own, now, 1)
+                self._returning |= 1 << peer
+            elif self.frontiers[peer] >= (lap := self._laps[peer]).goal:
+                if now - lap.since > self.patience(peer) and lap.number < LAPS_MAX:
+                    self._laps[peer] = _Lap(own, now, lap.number + 1)
+                else:
+                    self._returning &= ~(1 << peer)
+        self._absent_at = None
 
     def silence(self, peer: int) -> float:
         """Seconds of silence that make it suspect: as configured, more if its beats come unevenly,
@@ -156,7 +188,7 @@ class Peers:
     def idle(self, now: float) -> int:
         """Bit set of replicas that propose nothing for now: suspected, or too far behind to say
         anything about the present rounds. Their lanes need not hold anybody up."""
-        return self.suspected(now) | self._behind
+        return self.suspected(now) | self._behind | self._returning
 
     def absent(self, now: float) -> int:
         """Bit set of replicas not worth waiting for: suspected, behind, or slow lately."""

@@ -154,6 +154,7 @@ class Replica:
         if self.leases is not None and self.leases.is_over:
             self.leases = None
         self.peers.note_own_frontier(self.window.frontier)
+        self.peers.follow_returns(now)
         self.outbox.overdue()
         self.agreement.tick()
         if self.vow.silent:

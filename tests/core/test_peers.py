@@ -5,6 +5,7 @@ from __future__ import annotations
 from racos.core.messages import Beat
 from racos.core.peers import (
     BEHIND_WINDOWS,
+    LAPS_MAX,
     PENALTY_SECONDS_MAX,
     PENALTY_SECONDS_MIN,
     SUSPICION_TIMES_MAX,
@@ -132,3 +133,36 @@ def test_whole_everywhere_is_what_all_have_said_the_silent_ones_too() -> None:
     assert peers.whole_everywhere == 0
     peers.beat(2, Beat(9, 40, 25), now=0.1)
     assert peers.whole_everywhere == 20
+
+
+def back_at_100() -> Peers:
+    """Peer 1 was away until this replica had come to position 100."""
+    peers = Peers(2, 0, suspect_after=1.0, now=0.0)
+    peers.became_down(1)
+    peers.note_own_frontier(100)
+    peers.follow_returns(0.0)
+    return peers
+
+
+def is_waited_for(peers: Peers, now: float, own: int, its: int) -> bool:
+    peers.heard(1, now)
+    peers.beat(1, Beat(0, its), now)
+    peers.note_own_frontier(own)
+    peers.follow_returns(now)
+    return not peers.absent(now)
+
+
+def test_who_is_back_is_waited_for_once_it_is_where_the_others_were_a_moment_ago() -> None:
+    peers = back_at_100()
+    assert not is_waited_for(peers, 0.1, own=110, its=99)
+    assert not is_waited_for(peers, 2.0, own=300, its=100), "that was long ago"
+    assert not is_waited_for(peers, 2.5, own=350, its=299)
+    assert is_waited_for(peers, 2.9, own=390, its=300)
+    assert is_waited_for(peers, 5.0, own=600, its=300), "it was not away again"
+
+
+def test_who_is_back_and_always_lags_gets_its_lane_in_the_end() -> None:
+    peers = back_at_100()
+    for lap in range(1, LAPS_MAX + 1):
+        waited_for = is_waited_for(peers, 2.0 * lap, own=100 * lap + 100, its=100 * lap)
+        assert waited_for == (lap == LAPS_MAX)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
+
 from racos.core.effects import Chunk
-from racos.core.messages import Ask, Buffer
+from racos.core.messages import Ask, Beat, Buffer
 from racos.core.peers import BEHIND_WINDOWS
 from racos.core.replica import Replica
 from racos.mvcc.command import Put
@@ -84,3 +86,31 @@ def test_one_that_is_far_behind_and_busy_holds_nobody_up() -> None:
     cluster.run(1.0)
     assert len({cluster.driver(lane).replica.window.frontier for lane in range(3)}) == 1
     assert seconds_of_put(cluster, 2) < 0.05
+
+
+@pytest.mark.parametrize("fault", ["crash", "pause"])
+@pytest.mark.parametrize("missed", [40, 170])
+@pytest.mark.parametrize("shape", [(3, 1, 2), (5, 2, 3)])
+def test_one_that_is_back_holds_nobody_up_while_it_catches_up(shape, missed, fault) -> None:
+    cluster = Cluster(*shape)
+    cluster.do(2, Put(b"k", b"before"))
+    cluster.run(0.2)
+    beat = Beat(0, cluster.driver(2).frontier)
+    getattr(cluster, fault)(2)
+    cluster.run(2 * SUSPECT_AFTER)
+    for _ in range(missed):
+        seconds_of_put(cluster, 0)
+    if fault == "crash":
+        cluster.start(2)
+        cluster.pause(2)
+    for _ in range(50):  # more rounds than were settled in advance
+        for lane in set(cluster.alive()) - {2}:
+            cluster.driver(lane).on_messages(2, [beat])  # all that it has the time for
+        assert seconds_of_put(cluster, 0) < 0.03
+    cluster.resume(2)
+    cluster.run(0.5)
+    assert seconds_of_put(cluster, 2) < 0.05
+    statistics = cluster.driver(0).replica.agreement.statistics
+    before = statistics["voted_one"]
+    seconds_of_put(cluster, 0)
+    assert statistics["voted_one"] == before, "it is waited for again"
