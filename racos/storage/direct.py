@@ -9,12 +9,14 @@ of a file in step.
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import mmap
 import os
 import threading
 from collections import deque
 from collections.abc import Sequence
+from contextlib import suppress
 
 from racos.buffers import Buffer
 from racos.storage.buffers import write_all
@@ -24,6 +26,7 @@ __all__ = ["DIRECT_BYTES_MIN", "DirectWriter"]
 DIRECT_BYTES_MIN = 512 << 10  # below, three calls cost more than a copy
 _BLOCK_BYTES = 4096  # a multiple of what any usual device asks for
 _PIECE_BYTES = 4 << 20
+_HUGE_PAGE_BYTES = 2 << 20
 _FLAG = getattr(os, "O_DIRECT", 0)  # not every system has it
 _NOT_HERE = frozenset((errno.EINVAL, errno.ENOENT, errno.EACCES, errno.EOPNOTSUPP))
 
@@ -35,7 +38,7 @@ class DirectWriter:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._memory: mmap.mmap | None = None
+        self._memory: memoryview | None = None
 
     def write(self, fd: int, buffers: Sequence[Buffer], offset: int) -> bool:
         """Write all buffers one after the other; they are not durable before a sync.
@@ -60,8 +63,8 @@ class DirectWriter:
 
     def _write(self, fd: int, direct: int, buffers: Sequence[Buffer], offset: int) -> bool:
         if self._memory is None:
-            self._memory = mmap.mmap(-1, _PIECE_BYTES)
-        memory = memoryview(self._memory)
+            self._memory = _in_huge_pages(_PIECE_BYTES)
+        memory = self._memory
         parts = deque(memoryview(buffer) for buffer in buffers)
         end = offset + sum(map(len, buffers))
         while offset < end:
@@ -77,6 +80,16 @@ class DirectWriter:
                 raise
             offset += size
         return True
+
+
+def _in_huge_pages(size: int) -> memoryview:
+    """Memory that is in one piece for the device, too, if the kernel has such. Of small pages each
+    is a part of the request, and a virtual disk took twice as long for them."""
+    memory = mmap.mmap(-1, size + _HUGE_PAGE_BYTES, flags=mmap.MAP_PRIVATE)
+    with suppress(OSError, AttributeError):
+        memory.madvise(mmap.MADV_HUGEPAGE)
+    start = -ctypes.addressof(ctypes.c_char.from_buffer(memory)) % _HUGE_PAGE_BYTES
+    return memoryview(memory)[start : start + size]
 
 
 def _next_piece(offset: int, end: int) -> int:
