@@ -335,7 +335,7 @@ class Driver:
         if self._lazy_since >= 0 and now - self._lazy_since < LAZY_FLUSH_SECONDS:
             return False
         if self._promised_since is not None:
-            due = self.batcher.pacing.sync_due(self._promised_since, now)
+            due = self.batcher.pacing.sync_due(self._promised_since, now, self.log.queued_bytes)
             if due > now:
                 self.wake_at = min(self.wake_at, due)
                 return False
@@ -387,6 +387,7 @@ class Driver:
         proposal = self._in_flight.pop(position, None)
         if proposal is not None:
             self.batcher.pacing.decided(self._clock() - proposal.since)
+            self.batcher.pacing.expect(len(proposal.replies), len(self.batcher.waiting))
         if proposal is not None and proposal.prepared.commands:
             commands = self._encoder.bind(proposal.prepared, round_, lane)
             self.applier.add(self.catalog.place(position), commands, proposal.replies)

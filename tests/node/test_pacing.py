@@ -146,17 +146,13 @@ def test_lanes_that_gather_share_their_rounds() -> None:
     assert batches_per_round(0.5) > 1.3 * batches_per_round(0.0)
 
 
-@pytest.mark.parametrize(("reads", "share"), [(0, 0.5), (200, 0.8)])
+@pytest.mark.parametrize(("reads", "share"), [(0, 0.15), (200, 0.8)])
 def test_what_came_during_a_round_of_others_waits_for_their_clients(
     reads: int, share: float
 ) -> None:
     cluster, seconds = Cluster(3, 1, 2), 0.1
-    cluster.run()
+    practised(cluster, seconds)
     batcher = cluster.driver(0).batcher
-    pacing = batcher.pacing = Pacing(Patience(seconds_max=1.0))
-    for _ in range(100):
-        pacing.proposed(-1, 20, cluster.now)
-        pacing.decided(seconds)
     for _ in range(reads):
         cluster.barrier(0)
     others = cluster.submit(1, Put(b"a", b"1"))
@@ -193,3 +189,53 @@ def test_whether_a_member_is_mostly_read_from() -> None:
         pacing.proposed(number, 10, 1.0)
         pacing.read(10)
     assert not pacing.is_mostly_read
+
+
+def test_a_member_that_was_read_from_long_ago_is_not_mostly_read() -> None:
+    pacing = Pacing(Patience())
+    pacing.read(1)  # a check of its health
+    for number in range(30):
+        pacing.heard(1, number, 1.0)
+    assert not pacing.is_mostly_read
+    pacing.read(1)
+    pacing.heard(1, 30, 1.0)
+    assert pacing.is_mostly_read
+
+
+def practised(cluster: Cluster, seconds: float) -> None:
+    """Member 0 is used to batches of 20 that take so long."""
+    cluster.run()
+    pacing = cluster.driver(0).batcher.pacing = Pacing(Patience(seconds_max=1.0))
+    for _ in range(100):
+        pacing.proposed(-1, 20, cluster.now)
+        pacing.decided(seconds)
+
+
+@pytest.mark.parametrize(("early", "back", "share"), [(0, 9, 0.5), (0, 10, 0.15), (3, 9, 0.5)])
+def test_a_lane_whose_clients_are_all_back_waits_less(early: int, back: int, share: float) -> None:
+    """`early` others come before the ten are answered."""
+    cluster = Cluster(3, 1, 2)
+    practised(cluster, 1.0)
+    batcher = cluster.driver(0).batcher
+    first = [cluster.submit(0, Put(b"k", b"v")) for _ in range(10)]
+    cluster.now += 0.16
+    cluster.step()
+    for _ in range(early):
+        cluster.submit(0, Put(b"k", b"v"))
+    cluster.run(0.02, first[0].done)
+    first[0].get()
+    for _ in range(back):
+        cluster.submit(0, Put(b"k", b"v"))
+    begun = cluster.now
+    cluster.run(1.0, lambda: not len(batcher))
+    assert cluster.now - begun == pytest.approx(share * 0.9, abs=0.02)
+
+
+@pytest.mark.parametrize(("size", "waits"), [(1000, True), (2 * Patience().sync_bytes_min, False)])
+def test_much_is_worth_a_sync_of_its_own(size: int, waits: bool) -> None:
+    cluster = Cluster(3, 1, 2)
+    practised(cluster, 0.2)
+    cluster.do(2, Put(b"k", b"v"))  # so a batch of that lane is expected in the next round, too
+    outcome = cluster.submit(1, Put(b"k", bytes(size)))
+    cluster.run(0.02)
+    assert outcome.done() != waits

@@ -2,7 +2,7 @@
 
 Handing a commit to a thread and its end back costs two switches, each of which waits for the GIL
 and for a core; on a busy machine with a fast disk that is more than the sync itself. So commits are
-synced in place as long as syncs have lately been quick. Very large ones, and all on a slow disk, go
+synced in place as long as syncs have lately been quick. Large ones, and all on a slow disk, go
 to the thread, which holds no GIL while the kernel works. So do those of a member that is mostly
 read from: reads can be served meanwhile.
 """
@@ -18,7 +18,7 @@ from queue import SimpleQueue
 from racos.histogram import Histogram
 from racos.storage.log import GroupCommit
 
-IN_PLACE_BYTES_MAX = 1 << 20
+IN_PLACE_BYTES_MAX = 128 << 10
 IN_PLACE_SECONDS_MAX = 0.006  # smoothed time of a sync up to which the loop may wait for it
 TRY_AGAIN_SECONDS = 1.0  # after a slow sync, before one is done in place again
 _SMOOTHING = 0.1

@@ -124,7 +124,7 @@ class Batcher:
         is not decided."""
         if self.ready:
             return now
-        return self.pacing.due(now, open_round, self.waiting_bytes)
+        return self.pacing.due(now, open_round, self.waiting_bytes, len(self.waiting))
 
     def next(self) -> Proposal | None:
         """The batch to propose now, if anything waits."""

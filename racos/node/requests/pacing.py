@@ -8,12 +8,13 @@ proposing when its own clients come back, in a round of its own. So under load
   Nagle's rule for small packets (RFC 896);
 - after that a lane waits a little for the clients that were answered to come back, its own and
   those of the others: each that has a connection of its own comes by itself. It waits longer if
-  clients also read, as they do so in between;
+  clients also read, as they do so in between, and less once its own are all there;
 - the first to propose begins the next round for all, and the others join with what they have.
 
 For the same reason a replica syncs once for all batches of a round: lanes that had one in the round
 before are likely to have one in this, and until theirs are here, or a short while is over, nobody
-could be answered anyway. Safety never depends on when a batch is proposed.
+could be answered anyway. Many bytes are written at once, though: the disk can work on them while
+the others still code theirs. Safety never depends on when a batch is proposed.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from typing import Final, NamedTuple
 
 _SMOOTHING: Final = 0.1  # weight of the newest measurement
 _MOSTLY: Final = 4  # reads for each write
+_LATELY: Final = 16  # rounds
 
 
 class Patience(NamedTuple):
@@ -33,8 +35,10 @@ class Patience(NamedTuple):
     seconds_max: float = 0.01  # likewise
     commands_min: float = 1.2  # in a batch, on average; with fewer one client is alone: at once
     round_share: float = 2.0  # for the end of the round under way
-    bytes_min: int = 1 << 20  # as much is worth a round of its own
+    bytes_min: int = 512 << 10  # as much is worth a round of its own
     sync_share: float = 0.25  # for the batches that a round's sync is for
+    sync_bytes_min: int = 128 << 10  # as much is worth a sync of its own
+    share_back: float = 0.15  # in the place of `share`, once the clients of the own lane are back
 
 
 ALONE = Patience(share=0.0, sync_share=0.0)
@@ -43,11 +47,13 @@ ALONE = Patience(share=0.0, sync_share=0.0)
 class Pacing:
     __slots__ = (
         "_commands",
+        "_expected",
         "_heard_round",
         "_lanes",
         "_lanes_before",
         "_passed_round",
         "_patience",
+        "_read_round",
         "_reads",
         "_round",
         "_round_since",
@@ -58,7 +64,9 @@ class Pacing:
     def __init__(self, patience: Patience) -> None:
         self._patience = patience
         self._commands = 0.0  # in a batch
+        self._expected = 0  # so many commands wait when all answered clients are back
         self._reads = 0.0  # of this member's clients, for each batch
+        self._read_round = -1  # the newest one when the last of them came
         self._seconds = 0.0  # from a proposal to its decision
         self._since = 0.0  # when the work came that waits now, or clients were answered
         self._heard_round = -1
@@ -91,27 +99,34 @@ class Pacing:
         self._commands += _SMOOTHING * (commands - self._commands)
         self._reads *= 1 - _SMOOTHING
         self._passed_round = round_
+        self._expected = 0
         self._since = now  # what waits already is the next batch's
 
     def read(self, count: int) -> None:
         """Clients want to read."""
         self._reads += _SMOOTHING * count
+        self._read_round = self._round
 
     @property
     def is_mostly_read(self) -> bool:
-        return self._reads > _MOSTLY * self._commands
+        """Lately: where nobody writes, nothing else would make up for one read long ago."""
+        return self._reads > _MOSTLY * self._commands and self._round - self._read_round < _LATELY
 
     def decided(self, seconds: float) -> None:
         """So long after its proposal a batch of the own lane was decided."""
         self._seconds += _SMOOTHING * (seconds - self._seconds)
 
+    def expect(self, answered: int, waiting: int) -> None:
+        """So many clients of the own lane get their answers, while so many commands wait."""
+        self._expected = max(self._expected, waiting) + answered
+
     def answered(self, now: float) -> None:
         """Batches of any lanes were decided: clients are answered, here or elsewhere."""
         self._since = now
 
-    def due(self, now: float, open_round: int, size: int) -> float:
-        """When to propose what waits, of `size` bytes; not later than `now`: at once. `open_round`
-        is the lowest that is not decided."""
+    def due(self, now: float, open_round: int, size: int, commands: int = 0) -> float:
+        """When to propose the commands that wait, of `size` bytes; not later than `now`: at once.
+        `open_round` is the lowest that is not decided."""
         patience = self._patience
         is_much = size >= patience.bytes_min
         if is_much or not patience.share or self._commands < patience.commands_min:
@@ -121,12 +136,14 @@ class Pacing:
         if self._round >= open_round:
             return self._round_since + patience.round_share * self._seconds
         mixed = min(self._reads / self._commands, 1.0)
-        share = patience.share + mixed * (patience.share_mixed - patience.share)
+        share = patience.share_back if commands and commands >= self._expected else patience.share
+        share += mixed * (patience.share_mixed - share)
         return self._since + min(share * self._seconds, patience.seconds_max)
 
-    def sync_due(self, since: float, now: float) -> float:
-        """When to sync promises that wait since then; not later than `now`: at once."""
-        missing = self._lanes_before & ~self._lanes
-        if not missing or self._commands < self._patience.commands_min:
+    def sync_due(self, since: float, now: float, size: int = 0) -> float:
+        """When to sync promises of `size` bytes that wait since then; not later than `now`: at
+        once."""
+        patience, missing = self._patience, self._lanes_before & ~self._lanes
+        if not missing or size >= patience.sync_bytes_min or self._commands < patience.commands_min:
             return now
-        return since + min(self._patience.sync_share * self._seconds, self._patience.seconds_max)
+        return since + min(patience.sync_share * self._seconds, patience.seconds_max)
