@@ -138,11 +138,35 @@ class Outgoing:
     def answer_in_parts(self, stream: int, parts: list[bytes]) -> None:
         """As `answer`, for a long one."""
         self._out.append(frame(HEADERS, END_HEADERS, stream, _START))
+        end = _pack_success(_SUCCESS_HEAD, stream, _SUCCESS)
+        size = sum(map(len, parts))
+        fits = size <= self._window and size <= self._stream_window and stream not in self._flows
+        if fits and not (self.paused or self.closed):
+            self._window -= size
+            self._add_frames(stream, parts, size)
+            self.send(end)
+            return
         flow = self.flow(stream)
         for part in parts:
             flow.add(part)
-        flow.last = frame(HEADERS, END_HEADERS | END_STREAM, stream, _SUCCESS)
+        flow.last = end
         self.push(stream, flow)
+
+    def _add_frames(self, stream: int, parts: list[bytes], size: int) -> None:
+        """As few as hold these `size` bytes. The first takes what is odd, so that all others have
+        the same head."""
+        out, most = self._out, self._frame_size
+        room = size % most
+        if room:
+            out.append(frame_header(room, DATA, 0, stream))
+        head = frame_header(most, DATA, 0, stream)
+        for part in parts:
+            view = memoryview(part)
+            if room:
+                out.append(view[:room])
+            for at in range(room, len(part), most):
+                out += (head, view[at : at + most])
+            room = (room - len(part)) % most
 
     def write(self, stream: int, body: bytes) -> bool:
         """Send a part of a stream's body, if it can leave at once and whole; whether it did."""

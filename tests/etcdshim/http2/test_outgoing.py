@@ -1,0 +1,70 @@
+"""Long answers are cut into frames that the peer takes, wherever their parts end."""
+
+from __future__ import annotations
+
+import itertools
+import random
+
+import pytest
+
+from etcdshim.http2.frames import DATA, END_STREAM, FRAME_HEADER, INITIAL_WINDOW_SIZE
+from etcdshim.http2.frames import FRAME_SIZE_DEFAULT as MOST
+from etcdshim.http2.outgoing import Outgoing
+
+
+class Wire(bytearray):
+    write = bytearray.extend
+
+    def writelines(self, parts) -> None:
+        self.write(b"".join(parts))
+
+
+def outgoing(connection_window: int, stream_window: int) -> Outgoing:
+    out = Outgoing()
+    out.attach(Wire())
+    out.set_limits({INITIAL_WINDOW_SIZE: stream_window})
+    out.grow(connection_window - 65_535)
+    return out
+
+
+def sent(out: Outgoing) -> tuple[bytes, int]:
+    """The bodies since the last call, and how many streams ended."""
+    out.flush()
+    wire, body, ended = out.transport, b"", 0
+    while wire:
+        high, low, kind, flags, _ = FRAME_HEADER.unpack_from(wire)
+        size = high << 8 | low
+        assert 0 < size <= min(MOST, len(wire) - 9)
+        body += wire[9 : 9 + size] if kind == DATA else b""
+        ended += flags & END_STREAM
+        del wire[: 9 + size]
+    return body, ended
+
+
+async def test_parts_of_any_sizes() -> None:
+    source = random.Random(1)
+    for sizes in itertools.product((0, 1, MOST - 1, MOST, 2 * MOST + 1), repeat=3):
+        out, parts = outgoing(1 << 20, 1 << 20), [source.randbytes(size) for size in sizes]
+        out.answer_in_parts(1, parts)
+        assert sent(out) == (b"".join(parts), 1)
+
+
+@pytest.mark.parametrize(
+    ("connection", "stream", "size", "ended"),
+    [(140_000, 70_000, 140_000, 2), (139_999, 70_000, 139_999, 1), (140_000, 69_999, 139_998, 0)],
+)
+async def test_windows_are_kept_to_the_byte(connection, stream, size, ended) -> None:
+    out = outgoing(connection, stream)
+    for number in (1, 3):
+        out.answer_in_parts(number, [bytes(70_000)])
+    assert sent(out) == (bytes(size), ended)
+
+
+async def test_nothing_of_the_body_goes_to_a_socket_that_is_full() -> None:
+    out = outgoing(1 << 20, 1 << 20)
+    out.paused = True
+    out.answer_in_parts(1, [bytes(70_000)])
+    assert sent(out) == (b"", 0)
+    out.paused = False
+    out.pump()
+    assert sent(out) == (bytes(70_000), 1)
