@@ -103,7 +103,7 @@ class Replica:
             settings, self.window, self.peers, self.agreement, self._nulls, self.outbox, now
         )
         self.highest_round = -1  # highest round seen in use
-        # Something may follow from the promises and links that came since the last `take_effects`.
+        # Something may follow from the promises, links and answers since the last `take_effects`.
         self.stirred = False
         # Time has passed, or something rare has happened: `take_effects` looks at everything.
         self._looks = True
@@ -445,7 +445,10 @@ class Replica:
 
     def _answer(self, sender: int, number: int, position: int) -> None:
         highest = self.barrier.answer(sender, number, position)
-        if highest is not None and self.leases is not None:
+        if highest is None:
+            return  # more answers are needed, or there were enough
+        self.stirred = True
+        if self.leases is not None:
             self.window.note_one(highest)
             self.leases.answered(number)
         target = self.barrier.highest_target()

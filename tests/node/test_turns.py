@@ -148,3 +148,18 @@ def test_of_the_promises_that_a_batch_waits_for_only_the_last_is_worth_a_turn() 
         cluster.step()
     assert worth == [False, False, False, True]
     assert outcome.done()
+
+
+def test_of_the_answers_for_a_read_only_the_one_that_makes_a_majority_is_worth_a_turn() -> None:
+    cluster = Cluster(5, 2, 3)
+    cluster.do(0, Put(b"warm", b""))
+    read = cluster.barrier(0)
+    cluster.step()
+    cluster.step()
+    driver, worth = cluster.driver(0), []
+    for lane, _, *frame in [entry for entry in cluster.flight if entry[1] == 0]:
+        worth.append(driver.on_frame(lane, *frame))
+        if worth[-1]:
+            driver.turn()
+    assert worth == [False, True, False, False]
+    assert read.done()

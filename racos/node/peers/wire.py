@@ -146,7 +146,7 @@ NodeMessage: TypeAlias = (
 )
 
 
-OFTEN: Final = (State, Skip)  # what nearly all messages are
+OFTEN: Final = (State, Skip, ProbeReply)  # what nearly all messages are
 
 
 def encode(messages: Iterable[NodeMessage | WholePay | HashReply]) -> tuple[bytes, list[Buffer]]:
