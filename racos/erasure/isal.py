@@ -9,6 +9,7 @@ the copies.
 from __future__ import annotations
 
 import ctypes
+import struct
 from collections.abc import Mapping, Sequence
 
 from racos.buffers import Buffer, unwritten
@@ -24,7 +25,7 @@ class DirectEncoder:
     Raises OSError or AttributeError where there is no ISA-L, or one without these functions.
     """
 
-    __slots__ = ("_data", "_encode", "_library", "_matrix", "_parity", "_tables")
+    __slots__ = ("_data", "_encode", "_library", "_matrix", "_parity", "_rebuilding", "_tables")
 
     def __init__(self, data: int, total: int) -> None:
         library = _loaded()
@@ -36,6 +37,8 @@ class DirectEncoder:
         self._matrix = bytes(matrix)  # a row of `data` bytes for each fragment
         # The first `data` rows are the value itself.
         self._tables = self._tables_of(self._matrix[data * data :])
+        # Tables by the fragments that are there and those that are not: some thousand at most.
+        self._rebuilding: dict[tuple[int, ...], ctypes.Array[ctypes.c_ubyte]] = {}
         self._encode = library.ec_encode_data
         self._encode.restype = None
         number, pointer = ctypes.c_int, ctypes.c_void_p
@@ -62,7 +65,10 @@ class DirectEncoder:
             fragment if isinstance(fragment, bytes | bytearray) else bytes(fragment)
             for fragment in map(fragments.__getitem__, sources)
         ]
-        tables = self._tables_of(self._rows(sources, missing))
+        case = (*sources, *missing)
+        tables = self._rebuilding.get(case)
+        if tables is None:
+            tables = self._rebuilding[case] = self._tables_of(self._rows(sources, missing))
         addresses = [_address(fragment) for fragment in given]
         return self._multiply(tables, len(missing), addresses, len(given[0]))
 
@@ -117,10 +123,9 @@ def _loaded() -> ctypes.PyDLL:
 def _address(data: bytes | bytearray) -> int:
     if isinstance(data, bytearray):
         return ctypes.addressof(ctypes.c_char.from_buffer(data))
-    address = ctypes.cast(ctypes.c_char_p(data), ctypes.c_void_p).value
-    assert address is not None
+    address: int = struct.unpack("P", ctypes.c_char_p(data))[0]
     return address
 
 
-def _pointers(addresses: Sequence[int]) -> ctypes.Array[ctypes.c_void_p]:
-    return (ctypes.c_void_p * len(addresses))(*addresses)
+def _pointers(addresses: Sequence[int]) -> bytes:
+    return struct.pack("P" * len(addresses), *addresses)

@@ -105,11 +105,8 @@ def decode_record(key: bytes, data: bytes) -> KeyValue:
 
 
 def encode_coded(value: CodedValue) -> bytes:
-    digests = value.fragment_digests
-    head = _CODED_HEAD.pack(
-        value.length, value.digest, value.round, value.lane, value.index, len(digests)
-    )
-    return head + b"".join(digests)
+    length, digest, digests, round_, lane, index = value
+    return _CODED_HEAD.pack(length, digest, round_, lane, index, len(digests)) + b"".join(digests)
 
 
 def _decode_coded(data: bytes) -> CodedValue:

@@ -240,9 +240,10 @@ class Catalog:
 
     def places(self, position: int, value_index: int, want: int) -> dict[int, Place]:
         """Where the log has the wanted fragments of one coded value."""
-        entry = self._entry(position)
+        entry = self._in_memory(position)
         if entry is None:
-            return {}
+            data = self._shelf.get(entries.key_of(position))
+            return {} if data is None else entries.places_of_value(data, value_index, want)
         return {
             index: places[value_index]
             for index, places in entry.fragments.items()
@@ -438,11 +439,14 @@ class Catalog:
     # -- the index ---------------------------------------------------------------------------------
 
     def _entry(self, position: int) -> Entry | None:
+        return self._in_memory(position) or self._settled(position)
+
+    def _in_memory(self, position: int) -> Entry | None:
         entry = self._open.get(position)
         if entry is not None:
             return entry
         dying = self._dying.get(position)
-        return self._settled(position) if dying is None else dying.entry
+        return None if dying is None else dying.entry
 
     def _settled(self, position: int) -> Entry | None:
         data = self._shelf.get(entries.key_of(position))
@@ -456,6 +460,6 @@ class Catalog:
         """Keep `live` right, but for what `load` has still to count."""
         if self._cursor is not None and entries.key_of(position) >= self._cursor:
             return
-        for place in entry.places():
-            self.live[place.segment] += sign * place.length
-            self.live_bytes += sign * place.length
+        for segment, size in entry.bytes_by_segment():
+            self.live[segment] += sign * size
+            self.live_bytes += sign * size

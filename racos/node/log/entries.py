@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
-from itertools import chain
+from itertools import chain, groupby, starmap
+from operator import attrgetter
 
 from racos.core.quorum import bits
 from racos.storage.log import Place
@@ -21,6 +22,8 @@ END = b"g"  # above every key
 _HEAD = struct.Struct("<IHH")
 _PLACE = struct.Struct("<QQI")
 _POSITION = struct.Struct(">Q")
+_length = attrgetter("length")
+_segment = attrgetter("segment")
 
 
 class Entry:
@@ -45,7 +48,12 @@ class Entry:
 
     @property
     def size_bytes(self) -> int:
-        return sum([place.length for place in self.places()])
+        return sum(map(_length, self.places()))
+
+    def bytes_by_segment(self) -> Iterator[tuple[int, int]]:
+        """A segment may be named more than once."""
+        for segment, places in groupby(self.places(), _segment):
+            yield segment, sum(map(_length, places))
 
 
 def key_of(position: int) -> bytes:
@@ -61,7 +69,7 @@ def encode(entry: Entry) -> bytes:
     values = max([len(places) for places in entry.fragments.values()], default=0)
     parts = [_HEAD.pack(entry.references, entry.held, values), _PLACE.pack(*entry.descriptor)]
     for _, places in sorted(entry.fragments.items()):
-        parts += [_PLACE.pack(*place) for place in places]
+        parts += starmap(_PLACE.pack, places)
     return b"".join(parts)
 
 
@@ -72,6 +80,20 @@ def decode(data: bytes) -> Entry:
     for step, index in enumerate(bits(held)):
         entry.fragments[index] = tuple(places[1 + step * values : 1 + (step + 1) * values])
     return entry
+
+
+def places_of_value(data: bytes, value_index: int, want: int) -> dict[int, Place]:
+    """Of an encoded entry: where the wanted fragments of one value are. The places of the others
+    are not looked at, as a batch may have hundreds."""
+    _, held, values = _HEAD.unpack_from(data)
+    if value_index >= values:
+        return {}
+    first = _HEAD.size + (1 + value_index) * _PLACE.size
+    return {
+        index: Place._make(_PLACE.unpack_from(data, first + step * values * _PLACE.size))
+        for step, index in enumerate(bits(held))
+        if want >> index & 1
+    }
 
 
 def joined(record_held: int, blobs: Iterable[Place], values: int) -> dict[int, tuple[Place, ...]]:

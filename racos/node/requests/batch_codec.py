@@ -237,8 +237,8 @@ class BatchEncoder:
         parts = self._codec.encode(value)
         for number, part in enumerate(parts):
             fragments.setdefault(number, []).append(part)
-        digests = tuple([fragment_digest(part) for part in parts])
-        return CodedValue(len(value), digest(value), digests, 0, 0, index)
+        digests = tuple(map(fragment_digest, parts))
+        return _new(CodedValue, (len(value), digest(value), digests, 0, 0, index))
 
     def _add_txn(
         self,

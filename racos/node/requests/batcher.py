@@ -111,7 +111,8 @@ class Batcher:
         if not self.waiting:
             self.pacing.began(now)
         self.waiting_bytes += size
-        self.waiting.append(Pending(command, reply, size, now + limits.request_seconds))
+        fields = command, reply, size, now + limits.request_seconds
+        self.waiting.append(tuple.__new__(Pending, fields))  # without a call of Python
 
     def put_back(self, proposal: Proposal) -> None:
         """A batch whose slot became null is proposed again, before anything newer, but for what

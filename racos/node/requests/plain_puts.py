@@ -8,8 +8,10 @@ so that a descriptor may be made, and read, partly here and partly there.
 from __future__ import annotations
 
 from functools import lru_cache
+from struct import Struct
 from typing import Final
 
+from racos.erasure.codec import FRAGMENTS_MAX
 from racos.erasure.verify import FRAGMENT_DIGEST_BYTES
 from racos.mvcc.command import CodedValue, Puts, Value
 from racos.varint import varint
@@ -21,6 +23,11 @@ CODED: Final = 0x1A
 # Of a coded value: its length; its digest, with the digest's length; the digests of its fragments.
 _LENGTH, _DIGEST, _FRAGMENTS = 0x08, b"\x12\x20", 0x1A
 _DIGEST_BYTES: Final = 32
+# By their size together: what reads the digests of a value's fragments.
+_DIGESTS: Final = {
+    count * FRAGMENT_DIGEST_BYTES: Struct(f"{FRAGMENT_DIGEST_BYTES}s" * count).unpack_from
+    for count in range(FRAGMENTS_MAX + 1)
+}
 _LEASE_TAG: Final = bytes((_LEASE,))
 _LARGE: Final = 1 << 14  # lengths from here on have a third byte
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
@@ -143,8 +150,6 @@ def described(
     if size >= 0x80:
         size += batch[first] - 1 << 7
         first += 1
-    if first + size != stop or size % FRAGMENT_DIGEST_BYTES:
+    if first + size != stop or size not in _DIGESTS or stop > len(batch):
         return None
-    places = range(first, stop, FRAGMENT_DIGEST_BYTES)
-    digests = [batch[place : place + FRAGMENT_DIGEST_BYTES] for place in places]
-    return length, batch[start:at], tuple(digests)
+    return length, batch[start:at], _DIGESTS[size](batch, first)
