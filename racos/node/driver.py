@@ -12,6 +12,7 @@ what the other replicas say, time, and the end. `racos.node.assembly` says what 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from math import inf
 
 from racos.core.config import Change
@@ -478,7 +479,8 @@ class Driver:
     ) -> None:
         """The bytes of coded values, from wherever they can be had; from here during a replay."""
         absent = self.replica.peers.absent(self._clock()) if self.connected else 0
-        self.values.load_all(values, done, absent, background=background)
+        with self._outbound.bundling() if len(values) > 1 else nullcontext():
+            self.values.load_all(values, done, absent, background=background)
 
     # -- what watchers are told, and whether anything is shown -------------------------------------
 
@@ -581,7 +583,11 @@ class Driver:
         if not is_usual and self.guests.is_one(sender, generation):
             self.guests.on_frame(sender, generation, header, blobs)
             return True
-        return self.on_messages(sender, wire.decode(header, blobs, self.quorum.total))
+        messages = wire.decode(header, blobs, total)
+        if len(messages) > 1 and isinstance(messages[0], wire.ABOUT_FRAGMENTS):
+            with self._outbound.bundling():
+                return self.on_messages(sender, messages)
+        return self.on_messages(sender, messages)
 
     def on_messages(self, sender: int, messages: Iterable[wire.NodeMessage]) -> bool:
         """What a frame from a peer says; whether it is worth a turn. Otherwise the next one, which

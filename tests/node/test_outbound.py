@@ -19,10 +19,11 @@ from racos.core.messages import (
     Vote,
 )
 from racos.core.outbox import ALL
-from racos.mvcc.command import Put
+from racos.mvcc.command import Put, Range
 from racos.node.peers import wire
 from racos.node.peers.outbound import HOLD_SECONDS, Outbound
 from tests.node.cluster import Cluster
+from tests.node.test_healing import forget_cached
 
 ONE = State(0, 5, 5, 0, 1, 1)
 
@@ -167,3 +168,24 @@ def test_who_reads_large_values_is_sent_them_whole_until_its_connection_breaks(
         post.forget(1)
     pays = [message for _, messages in link.sent for message in messages]
     assert [sorted(cast(Pay, pay).payload.fragments) for pay in pays] == [[0, 1], [2], [1], [2]]
+
+
+@pytest.mark.parametrize(
+    ("values", "size", "questions", "answers"), [(100, 200, 2, 2), (8, 64 << 10, 1, 4)]
+)
+def test_the_fragments_of_a_list_share_frames_of_bounded_size(values, size, questions, answers):
+    cluster = Cluster(3, 1, 2)
+    written = {b"k%03d" % number: bytes([number]) * size for number in range(values)}
+    for key, value in written.items():
+        cluster.submit(1, Put(key, value))
+    cluster.run(0.5)
+    forget_cached(cluster)
+    cluster.step()
+    cluster.flight.clear()
+    kvs, loaded = cluster.driver(0).store.range(Range(b"k", b"l")).kvs, {}
+    cluster.driver(0).load([kv.value for kv in kvs], loaded.update)
+    assert len(cluster.flight) == questions
+    cluster.step()
+    assert len(cluster.flight) == answers
+    cluster.step()
+    assert {kv.key: loaded[kv.value] for kv in kvs} == written

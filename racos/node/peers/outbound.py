@@ -9,7 +9,8 @@ Safety does not depend on it: a frame may always take longer.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from math import inf
 
 from racos.core.messages import Buffer, Message, Pay, ProbeReply, Skip, State
@@ -20,11 +21,15 @@ from racos.node.peers.whole import WholePay, whole
 from racos.node.ports import Link
 
 HOLD_SECONDS = 0.025  # so long a member that nobody reads or watches at may lag behind the others
+# Of a frame with questions for fragments, or answers: the peer works on it while the next is made.
+BUNDLE_MESSAGES = 64
+BUNDLE_BYTES = 64 << 10
 
 
 class Outbound:
     __slots__ = (
         "_awaits",
+        "_bundles",
         "_data",
         "_gathering",
         "_held",
@@ -45,6 +50,8 @@ class Outbound:
         self._awaits = [-1] * total  # by lane: the position up to which it waits for promises
         self._told = [0] * total  # by lane: below it, everything was said to it that was decided
         self._held: dict[int, bytes] = {}  # by lane: what goes with its next frame
+        # Inside of `bundling`, by lane: what is not sent yet, and the bytes of fragments in it.
+        self._bundles: dict[int, tuple[list[wire.NodeMessage], int]] | None = None
         self._data = data
         self._gathering = 0  # bit set of lanes that want large values whole
         self._listening = 0  # bit set of lanes that want to be told of everything at once
@@ -75,9 +82,31 @@ class Outbound:
         self._reading_short = self._reading_short & ~(1 << lane) | on << lane
 
     def tell(self, peer: int, message: wire.NodeMessage | wire.HashReply) -> None:
-        """Send one message now."""
-        header, blobs = wire.encode([message])
-        self._link.send(peer, header, blobs)
+        """Send one message now; but see `bundling`."""
+        bundles = self._bundles
+        if bundles is None or not isinstance(message, wire.ABOUT_FRAGMENTS):
+            self._link.send(peer, *wire.encode([message]))
+            return
+        messages, size = bundles.pop(peer, ([], 0))
+        messages.append(message)
+        if isinstance(message, wire.FragmentReply):
+            size += sum(map(len, message.fragments.values()))
+        if len(messages) < BUNDLE_MESSAGES and size < BUNDLE_BYTES:
+            bundles[peer] = messages, size
+        else:
+            self._link.send(peer, *wire.encode(messages))
+
+    @contextmanager
+    def bundling(self) -> Iterator[None]:
+        """Meanwhile questions for fragments, and answers, share frames: a list has hundreds of
+        values, and a frame costs more than a small fragment."""
+        outer, self._bundles = self._bundles, {}
+        try:
+            yield
+        finally:
+            bundles, self._bundles = self._bundles, outer
+            for peer, (messages, _) in bundles.items():
+                self._link.send(peer, *wire.encode(messages))
 
     def send(
         self, sends: Sequence[tuple[int, Message]], connected: int, frontier: int, now: float

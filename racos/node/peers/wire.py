@@ -147,6 +147,7 @@ NodeMessage: TypeAlias = (
 
 
 OFTEN: Final = (State, Skip, ProbeReply)  # what nearly all messages are
+ABOUT_FRAGMENTS: Final = (FragmentRequest, FragmentReply)
 
 
 def encode(messages: Iterable[NodeMessage | WholePay | HashReply]) -> tuple[bytes, list[Buffer]]:
