@@ -110,6 +110,7 @@ def test_any_fragments_are_rebuilt_from_any_others_without_pyeclib(data: int, to
         for kind in (bytes, bytearray, memoryview):
             given: dict[int, Buffer] = {index: kind(fragments[index]) for index in indexes}
             assert direct.rebuild(given, missing) == [fragments[index] for index in missing]
+            assert direct.rebuild(given, missing[-1:]) == [fragments[missing[-1]]]
 
 
 def test_where_there_is_no_isal_to_ask_pyeclib_encodes_all(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -360,3 +360,19 @@ def own_fragments_on(disk: MemDisk, lane: int) -> set[int]:
     disk.crash()
     catalog, _ = read_log(disk, lane)
     return {position for position in catalog._open if catalog.held(position) >> lane & 1}
+
+
+def test_the_fragments_of_a_batch_are_kept_apart_before_and_after_the_index_has_it() -> None:
+    cluster = Cluster(3, 1, 2)
+    cluster.run(0.1)
+    values = [bytes([number]) * 500 for number in range(3)]
+    for value in values:
+        cluster.submit(0, Put(value[:1], value))
+    cluster.step()
+    driver = cluster.driver(0)
+    (position,) = driver.replica.window.slots
+    for is_in_index in (False, True):
+        assert (driver.catalog.settled(position) is not None) == is_in_index
+        found = [driver.catalog.fragments(position, number, 0b111) for number in range(4)]
+        assert found == [*({0: value[:250]} for value in values), {}]
+        cluster.run(0.2)

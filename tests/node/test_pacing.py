@@ -239,3 +239,12 @@ def test_much_is_worth_a_sync_of_its_own(size: int, waits: bool) -> None:
     outcome = cluster.submit(1, Put(b"k", bytes(size)))
     cluster.run(0.02)
     assert outcome.done() != waits
+
+
+def test_clients_that_did_not_come_back_are_missed_only_once() -> None:
+    pacing = lane()
+    pacing.expect(20, 0)
+    pacing.proposed(9, 15, 1.0)
+    pacing.expect(15, 0)
+    wait = Patience().share_back * LATENCY
+    assert pacing.due(1.0, 10, 1000, 15) == pytest.approx(1.0 + wait, abs=1e-5)
