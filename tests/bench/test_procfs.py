@@ -32,9 +32,10 @@ def test_usage_of_nobody() -> None:
 
 @pytest.mark.process
 def test_meter_counts_written_bytes_and_keeps_them_after_the_end(tmp_path: Path) -> None:
+    size = 32 << 20  # the kernel may count a large page of its cache on top of it
     script = (
         "import os, sys; sys.stdin.readline()\n"
-        f"file = open({str(tmp_path / 'file')!r}, 'wb'); file.write(bytes(1 << 20))\n"
+        f"file = open({str(tmp_path / 'file')!r}, 'wb'); file.write(bytes({size}))\n"
         "file.flush(); os.fsync(file.fileno()); print(flush=True); sys.stdin.readline()\n"
     )
     child = subprocess.Popen(
@@ -52,7 +53,7 @@ def test_meter_counts_written_bytes_and_keeps_them_after_the_end(tmp_path: Path)
     if filesystem_of(tmp_path) == "tmpfs":
         assert meter.used().written_bytes >= 0
     else:
-        assert 2**20 <= meter.used().written_bytes < 2**21
+        assert size <= meter.used().written_bytes < 2 * size
 
 
 def test_filesystem() -> None:

@@ -160,6 +160,9 @@ def test_messages_become_keys(
             wait_until(lambda: keys.below("/in/") == wanted, f"{wanted}")
             assert bridge.end(signal.SIGTERM) == 0
             client.publish("in/later", b"1")
+            if not MOSQUITTO:  # it keeps no messages, but says for up to a second that it has
+                broker.end()
+                broker.start()
             bridge.start()
             if MOSQUITTO:
                 wait_until(lambda: b"/in/later" in keys.below("/in/"), "what the broker kept")
