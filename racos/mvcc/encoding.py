@@ -19,7 +19,7 @@ the keys have. `number` orders several changes of one key within one revision.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from struct import Struct
+from struct import Struct, unpack_from
 from typing import Final, NamedTuple
 
 from racos.mvcc.command import Alarm, CodedValue, KeyValue
@@ -50,7 +50,8 @@ CODED: Final = 1  # `encode_coded` follows the head
 record_head: Final = _RECORD.pack
 record_fields: Final = _RECORD.unpack_from
 _CODED_HEAD = Struct("<Q32sQHIH")  # length, digest, round, lane, index, number of fragments
-_FRAGMENT_BYTES = 16
+CODED_DIGEST: Final = slice(RECORD_BYTES + 8, RECORD_BYTES + 40)  # where a record has that digest
+_FRAGMENT_DIGEST = "16s"
 _REVISION = Struct(">Q")
 _COUNT = Struct("<I")
 _CHANGE = Struct("<BI")  # is_delete, length of key
@@ -113,9 +114,8 @@ def _decode_coded(data: bytes) -> CodedValue:
     fields = _CODED_HEAD.unpack_from(data, RECORD_BYTES)
     length, digest, round_, lane, index, count = fields
     start = RECORD_BYTES + _CODED_HEAD.size
-    ends = range(start, start + count * _FRAGMENT_BYTES, _FRAGMENT_BYTES)
-    digests = tuple(data[at : at + _FRAGMENT_BYTES] for at in ends)
-    return CodedValue(length, digest, digests, round_, lane, index)
+    digests = unpack_from(_FRAGMENT_DIGEST * count, data, start)
+    return _new(CodedValue, (length, digest, digests, round_, lane, index))
 
 
 def past_of(key: bytes) -> bytes:

@@ -24,6 +24,7 @@ from racos.mvcc.changes import Written
 from racos.mvcc.command import CodedValue, Event, KeyValue, Puts
 from racos.mvcc.encoding import (
     CODED,
+    CODED_DIGEST,
     FINAL_NUMBER,
     INLINE,
     LIVE,
@@ -57,6 +58,7 @@ _FEW = 8  # records that are fetched one by one rather than by a scan
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
 Referred = Callable[[CodedValue, int], None]
+Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that puts replace
 
 
 class KeyIndex:
@@ -70,6 +72,7 @@ class KeyIndex:
         "_shelf",
         "get",
         "order",
+        "outdated",
         "owed",
         "peek",
         "referred",
@@ -84,6 +87,8 @@ class KeyIndex:
         cache_bytes: int = CACHE_BYTES,
         usage: Usage | None = None,
         sums: Sums | None = None,
+        *,
+        outdated: Outdated = lambda _digests: None,
     ) -> None:
         self.usage = usage or Usage()
         self.sums = sums or Sums()
@@ -94,6 +99,7 @@ class KeyIndex:
         self.get = self._records.get
         self.peek = self._records.peek
         self.referred = referred  # told of every version with a coded value that comes or goes
+        self.outdated = outdated
         self._changing = 0  # the revision that changed something last
         self._number = 0  # of its last change
         # Deleted keys of which the past, and the sums, do not have everything yet: see `settle`.
@@ -115,6 +121,8 @@ class KeyIndex:
             self.order.add((kv.key,))
         else:
             self._supersede(previous)
+            if isinstance(previous.value, CodedValue):
+                self.outdated((previous.value.digest,))
         self.sums.live += version_hash(kv.key, self._records.put(kv))
 
     def put_all(
@@ -131,6 +139,7 @@ class KeyIndex:
         entries: dict[bytes, bytes | None] = {}
         done: list[Written] = []
         born: list[bytes] = []
+        outdated: list[bytes] = []
         moved: list[Moved] = []
         live = past = names_bytes = live_bytes = past_bytes = 0
         for key, value, revision, lease in zip(keys, values, revisions, leases, strict=True):
@@ -147,7 +156,9 @@ class KeyIndex:
             else:
                 if not isinstance(before, bytes):
                     before = encode_record(before)
-                created, replaced, version, held, _ = record_fields(before)
+                created, replaced, version, held, was = record_fields(before)
+                if was == CODED:
+                    outdated.append(before[CODED_DIGEST])
                 record = record_head(created, revision, version + 1, lease, kind) + value
                 hashed = xxh3_64_intdigest(before + key, len(key))
                 live -= hashed
@@ -164,9 +175,11 @@ class KeyIndex:
             done.append((key, record, before))
         self._shelf.put_many(entries)
         self._changing, self._number = max(self._changing, revisions[-1]), 0
-        self._records.wrote(len(done), live_bytes, past_bytes)
+        self._records.wrote(len(born), live_bytes, past_bytes)
         if born:
             self.order.add(born)
+        if outdated:
+            self.outdated(outdated)
         self.sums.live += live
         self.sums.past += past
         self.usage.versions += len(done)
@@ -202,7 +215,7 @@ class KeyIndex:
         self._shelf.put_many(entries)
         self._changing, self._number = max(self._changing, revisions[-1]), 0
         self._records.forget(keys)
-        self._records.wrote(0, 0, past_bytes)
+        self._records.wrote(-len(keys), 0, past_bytes)
         self.order.remove_many(sorted(keys))
         self.sums.past += hashes
         self.usage.versions += len(keys)  # tombstones

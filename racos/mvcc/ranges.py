@@ -70,7 +70,7 @@ def _evaluate_key(index: KeyIndex, request: Range, current: int, at: int) -> Ran
         return RangeResult(current, (), 1, False)
     if request.keys_only:
         kv = _without_value(kv)
-    return RangeResult(current, (kv,), 1, False)
+    return tuple.__new__(RangeResult, (current, (kv,), 1, False, None))  # no call of Python
 
 
 def _fetch_past(

@@ -5,7 +5,8 @@ replaced before, and then these bytes go into the past as they are.
 
 The cache is two dicts. What is used or written goes into the young one; when that has had its share
 of bytes, it becomes the old one and the old one is forgotten. A hit costs one look-up, and what was
-not used for that long is gone: nearly what an LRU keeps, without its bookkeeping.
+not used for that long is gone: nearly what an LRU keeps, without its bookkeeping. A version
+that is replaced gives its bytes back, so a few keys that change all the time push no others out.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from typing import TypeAlias
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import (
     LIVE,
+    RECORD_BYTES,
     decode_record,
     encode_record,
     encode_records,
@@ -25,6 +27,7 @@ from racos.mvcc.shelf import Shelf
 
 CACHE_BYTES = 32 << 20
 RECORD_OVERHEAD_BYTES = 350  # of a cached version in Python: tuple, integers, key, dict entry
+_CODED_BYTES = 550  # of the name of a coded value that was read, with its digests
 
 Version: TypeAlias = bytes | KeyValue  # as it was written, or as it was read
 
@@ -56,10 +59,7 @@ class Records:
             version = self._find(key)
             if version is None:
                 return None
-            kv = version if type(version) is KeyValue else decode_record(key, version)
-            self._young[key] = kv
-        else:
-            kv = self._read(key, version)
+        kv = self._read(key, version) if isinstance(version, bytes) else version
         if self._young_bytes > self._young_bytes_max:
             self._grow_old()
         return kv
@@ -73,8 +73,9 @@ class Records:
         """Make it its key's present version; what the shelf has of it."""
         data = encode_record(kv)
         self._shelf.put(LIVE + kv.key, data)
+        before = self._young.get(kv.key)
         self._young[kv.key] = data
-        self._young_bytes += RECORD_OVERHEAD_BYTES + len(data)
+        self._young_bytes += _weight(data) - (_weight(before) if before else 0)
         self.written_bytes += len(data)
         if self._young_bytes > self._young_bytes_max:
             self._grow_old()
@@ -91,9 +92,10 @@ class Records:
         return young
 
     def wrote(self, versions: int, size_bytes: int, past_bytes: int) -> None:
-        """There are so many new versions, of so many bytes, and some more bytes in the past."""
+        """There are so many live keys more; records of `size_bytes` took the place of others, of
+        `past_bytes`."""
         self.written_bytes += size_bytes + past_bytes
-        self._young_bytes += RECORD_OVERHEAD_BYTES * versions + size_bytes
+        self._young_bytes += RECORD_OVERHEAD_BYTES * versions + size_bytes - past_bytes
         if self._young_bytes > self._young_bytes_max:
             self._grow_old()
 
@@ -130,10 +132,10 @@ class Records:
         return [next(encoded) if type(each) is KeyValue else each for each in versions]
 
     def _read(self, key: bytes, record: bytes) -> KeyValue:
-        """From now on the version is kept as it is read. It counts once more: the history may have
-        the record as well."""
+        """From now on the version is kept as it is read."""
         kv = decode_record(key, record)
-        self._young_bytes += RECORD_OVERHEAD_BYTES + len(record)
+        if type(kv[4]) is not bytes:
+            self._young_bytes += _weight(kv) - _weight(record)
         (self._young if key in self._young else self._old)[key] = kv
         return kv
 
@@ -157,11 +159,17 @@ class Records:
 
     def _keep(self, key: bytes, version: Version) -> None:
         self._young[key] = version
-        value = version if isinstance(version, bytes) else version.value
-        self._young_bytes += RECORD_OVERHEAD_BYTES + (
-            len(value) if isinstance(value, bytes) else RECORD_OVERHEAD_BYTES
-        )
+        self._young_bytes += _weight(version)
 
     def _grow_old(self) -> None:
         self._old, self._young = self._young, {}
         self._young_bytes = 0
+
+
+def _weight(version: Version) -> int:
+    """About the bytes that it takes in the cache; never fewer when read than as a record."""
+    if isinstance(version, bytes):
+        return RECORD_OVERHEAD_BYTES + len(version)
+    value = version.value
+    size = len(value) if isinstance(value, bytes) else _CODED_BYTES
+    return RECORD_OVERHEAD_BYTES + RECORD_BYTES + size

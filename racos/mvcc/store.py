@@ -66,7 +66,7 @@ from racos.mvcc.encoding import (
 )
 from racos.mvcc.errors import Compacted, FutureRevision, LeaseExists, LeaseNotFound, StoreError
 from racos.mvcc.history import EVERY_KEY, FIRST_WRITE, RECENT_BYTES, Entry, History
-from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Moved, Referred
+from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Moved, Outdated, Referred
 from racos.mvcc.lease import Lease, LeaseTable
 from racos.mvcc.load import load
 from racos.mvcc.longrange import evaluate_in_steps, is_long, load_in_steps
@@ -145,6 +145,7 @@ class Store:
         *,
         cache_bytes: int = CACHE_BYTES,
         recent_bytes: int = RECENT_BYTES,
+        outdated: Outdated = lambda _digests: None,
     ) -> None:
         self.shelf = shelf = MemoryShelf() if shelf is None else shelf
         data = shelf.get(COUNTERS)
@@ -156,7 +157,7 @@ class Store:
         self.sums = sums = _sums_of(shelf, data)
         self._written = b"", b""  # counters and sums as the shelf has them
         self._compacted = counters.compacted  # the compaction whose versions are dropped
-        self._index = KeyIndex(shelf, referred, cache_bytes, usage, sums)
+        self._index = KeyIndex(shelf, referred, cache_bytes, usage, sums, outdated=outdated)
         self._history = History(shelf, self._index, self.revision, recent_bytes)
         # Of what the last compaction spared, the hashes added up: others may have dropped it.
         self._spared = self._history.spared_sum(self.compact_revision)

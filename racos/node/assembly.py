@@ -80,7 +80,7 @@ def assemble(
     # From commands to batches, and from decided batches to the store.
     encoder = BatchEncoder(codec, options.inline_limit)
     batcher = Batcher(encoder, kit.bounded(options.limits))
-    store = Store(shelf, keeper.referred)
+    store = Store(shelf, keeper.referred, outdated=values.outdated)
     applier = Applier(store, calls.load, calls.tell, read_applied(shelf).position)
     leases = Leases(
         store.leases,

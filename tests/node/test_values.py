@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from racos.erasure.verify import digest
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import CodedValue, Put, Range
 from racos.node.fragments.demand import Demand
@@ -304,3 +305,28 @@ def test_who_is_away_is_not_asked_first() -> None:
     cluster.run(0.02)
     assert read == [DATA]
     assert sorted(mail.asked) == [3, 4]
+
+
+@pytest.mark.parametrize("prev_kv", [False, True], ids=["plain", "one by one"])
+def test_a_key_that_changes_all_the_time_pushes_no_other_value_out(prev_kv):
+    cluster = Cluster(3, 1, 2)
+    cache = cluster.driver(0).values.cache = ValueCache(20 * len(DATA))
+    cluster.do(0, Put(b"quiet", DATA))
+    values = [bytes([number]) * len(DATA) for number in range(50)]
+    for value in values:
+        cluster.do(0, Put(b"busy", value, prev_kv=prev_kv))
+    assert cache.get(digest(DATA)) == DATA
+    assert [value for value in values if cache.get(digest(value))] == values[-19:]
+
+
+def test_a_replaced_value_stays_if_it_is_among_the_last_or_still_wanted():
+    cache = ValueCache(1600)
+    names = [b"%d" % number for number in range(20)]
+    for name in names[:16]:
+        cache.put(name, bytes(100))
+    cache.outdated([*names[10:15], names[14], b"not here"])
+    cache.get(names[11])  # another key may have the same value
+    for name in names[16:]:
+        cache.put(name, bytes(100))
+    assert [name for name in names if not cache.get(name)] == [b"0", b"1", b"10", b"12"]
+    assert cache.size == 1600

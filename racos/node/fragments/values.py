@@ -6,7 +6,7 @@ that it was made of: the damaged ones are dropped and named, and others take the
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol, TypeAlias
@@ -18,6 +18,7 @@ from racos.erasure.verify import check_fragment, check_value
 from racos.errors import Corrupt, RequestTimedOut, TooManyRequests
 from racos.mvcc.command import CodedValue
 from racos.node.common import Common
+from racos.node.fragments.cache import ValueCache as ValueCache  # programs import it from here
 from racos.node.fragments.demand import Demand
 from racos.node.fragments.local import Found, LocalFragments, sound
 from racos.node.growth.codes import Codes
@@ -37,7 +38,6 @@ class Load(Protocol):
 
 
 FETCHES_MAX = 10_000
-_FRAGMENTS_SHARE = 4  # of a cache's bytes, one part in so many more is for fragments
 
 
 class Timing(NamedTuple):
@@ -46,60 +46,6 @@ class Timing(NamedTuple):
     hedge: float = 0.03  # then everyone is asked, not only as many as are needed
     again: float = 0.25  # then everyone is asked again
     deadline: float = 5.0
-
-
-class ValueCache:
-    """Whole values by digest, so an entry is never stale; bounded in bytes. There is room for a
-    quarter more, for the fragments that came with the newest batches: they are wanted soonest, and
-    what was written past the page cache would have to come back from the disk."""
-
-    __slots__ = ("_batches", "_batches_size", "_entries", "bytes_max", "size")
-
-    def __init__(self, bytes_max: int) -> None:
-        self.bytes_max = bytes_max
-        self.size = 0
-        self._entries: OrderedDict[bytes, bytes] = OrderedDict()
-        # Fragments of batches by position, oldest first, and their size.
-        self._batches: dict[int, tuple[Mapping[int, Sequence[Buffer]], int]] = {}
-        self._batches_size = 0
-
-    def get(self, digest: bytes) -> bytes | None:
-        found = self._entries.get(digest)
-        if found is not None:
-            self._entries.move_to_end(digest)
-        return found
-
-    def put(self, digest: bytes, data: bytes) -> None:
-        if len(data) > self.bytes_max or digest in self._entries:
-            return
-        self._entries[digest] = data
-        self.size += len(data)
-        while self.size > self.bytes_max:
-            _, old = self._entries.popitem(last=False)
-            self.size -= len(old)
-
-    def put_fragments(self, position: int, fragments: Mapping[int, Sequence[Buffer]]) -> None:
-        """Those of a batch that was just applied; a chunk of history has none."""
-        if not fragments:
-            return
-        size = sum([len(part) for parts in fragments.values() for part in parts])
-        self._batches[position] = fragments, size
-        self._batches_size += size
-        while self._batches_size > self.bytes_max // _FRAGMENTS_SHARE:
-            _, size = self._batches.pop(next(iter(self._batches)))
-            self._batches_size -= size
-
-    def forget_fragments(self, position: int) -> bool:
-        """Some are not right: what the log has shall be looked at. Whether there were any."""
-        _, size = self._batches.pop(position, ({}, 0))
-        self._batches_size -= size
-        return size > 0
-
-    def fragments(self, position: int, value_index: int, want: int) -> dict[int, Buffer]:
-        fragments, _ = self._batches.get(position, ({}, 0))
-        return {
-            index: parts[value_index] for index, parts in fragments.items() if want >> index & 1
-        }
 
 
 class _Waiter(NamedTuple):
@@ -196,6 +142,10 @@ class Values:
         if fragments:
             self.demand.came(len(next(iter(fragments.values()))))
             self.cache.put_fragments(position, fragments)
+
+    def outdated(self, digests: Sequence[bytes]) -> None:
+        """The keys that had these values have others now."""
+        self.cache.outdated(digests)
 
     def at_hand(self, value: CodedValue) -> bytes | None:
         """The value's bytes if they, or enough of its fragments, are in memory."""

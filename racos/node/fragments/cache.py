@@ -1,0 +1,87 @@
+"""The large values, and fragments of them, that a member keeps in memory."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterable, Mapping, Sequence
+
+from racos.buffers import Buffer
+
+_FRAGMENTS_SHARE = 4  # of a cache's bytes, one part in so many more is for fragments
+_OUTDATED_SHARE = 8  # one part in so many is left to the values that were replaced last
+
+
+class ValueCache:
+    """Whole values by digest, so an entry is never stale; bounded in bytes. There is room for a
+    quarter more, for the fragments that came with the newest batches: they are wanted soonest, and
+    what was written past the page cache would have to come back from the disk."""
+
+    __slots__ = (
+        "_batches",
+        "_batches_size",
+        "_entries",
+        "_outdated",
+        "_outdated_size",
+        "bytes_max",
+        "size",
+    )
+
+    def __init__(self, bytes_max: int) -> None:
+        self.bytes_max = bytes_max
+        self.size = 0
+        self._entries: OrderedDict[bytes, bytes] = OrderedDict()
+        # The sizes of those that were replaced, and not wanted since; oldest first.
+        self._outdated: OrderedDict[bytes, int] = OrderedDict()
+        self._outdated_size = 0
+        # Fragments of batches by position, oldest first, and their size.
+        self._batches: dict[int, tuple[Mapping[int, Sequence[Buffer]], int]] = {}
+        self._batches_size = 0
+
+    def get(self, digest: bytes) -> bytes | None:
+        found = self._entries.get(digest)
+        if found is not None:
+            self._entries.move_to_end(digest)
+            self._outdated_size -= self._outdated.pop(digest, 0)
+        return found
+
+    def put(self, digest: bytes, data: bytes) -> None:
+        if len(data) > self.bytes_max or digest in self._entries:
+            return
+        self._entries[digest] = data
+        self.size += len(data)
+        while self.size > self.bytes_max:
+            are_many = self._outdated_size * _OUTDATED_SHARE > self.bytes_max
+            oldest = next(iter(self._outdated if are_many else self._entries))
+            self.size -= len(self._entries.pop(oldest))
+            self._outdated_size -= self._outdated.pop(oldest, 0)
+
+    def outdated(self, digests: Iterable[bytes]) -> None:
+        """These values were replaced. Watchers may want them for a moment; then they are the first
+        to make room, or a few keys that change all the time would push all others out."""
+        for digest in digests:
+            if digest in self._entries and digest not in self._outdated:
+                size = self._outdated[digest] = len(self._entries[digest])
+                self._outdated_size += size
+
+    def put_fragments(self, position: int, fragments: Mapping[int, Sequence[Buffer]]) -> None:
+        """Those of a batch that was just applied; a chunk of history has none."""
+        if not fragments:
+            return
+        size = sum([len(part) for parts in fragments.values() for part in parts])
+        self._batches[position] = fragments, size
+        self._batches_size += size
+        while self._batches_size > self.bytes_max // _FRAGMENTS_SHARE:
+            _, size = self._batches.pop(next(iter(self._batches)))
+            self._batches_size -= size
+
+    def forget_fragments(self, position: int) -> bool:
+        """Some are not right: what the log has shall be looked at. Whether there were any."""
+        _, size = self._batches.pop(position, ({}, 0))
+        self._batches_size -= size
+        return size > 0
+
+    def fragments(self, position: int, value_index: int, want: int) -> dict[int, Buffer]:
+        fragments, _ = self._batches.get(position, ({}, 0))
+        return {
+            index: parts[value_index] for index, parts in fragments.items() if want >> index & 1
+        }
