@@ -19,7 +19,7 @@ from racos.core.config import Change
 from racos.core.effects import Chunk, Effects
 from racos.core.engine import Engine, History
 from racos.core.generations import NOWHERE, Regroup
-from racos.core.messages import AppliedRecord, Buffer, Pay, Payload, PayRecord, Vote
+from racos.core.messages import AppliedRecord, Beat, Buffer, Pay, Payload, PayRecord, Probe, Vote
 from racos.core.quorum import bits
 from racos.core.read_leases import ReadLeases
 from racos.core.replica import Settings
@@ -41,7 +41,7 @@ from racos.node.growth.recoder import Recoder
 from racos.node.growth.succession import Succession
 from racos.node.integrity.memory_loss import memory_of, silence_of
 from racos.node.log import records
-from racos.node.peers import wire
+from racos.node.peers import shorthand, wire
 from racos.node.ports import Options, World
 from racos.node.requests import batch_codec
 from racos.node.requests.batcher import Proposal, Reply
@@ -536,6 +536,7 @@ class Driver:
         self.healer.peer_up()
 
     def on_down(self, peer: int) -> None:
+        self._outbound.reads_short(peer, False)  # a guest, too, may come back as another version
         if not self.guests.down(peer):
             self.part(peer)
 
@@ -597,9 +598,10 @@ class Driver:
             if isinstance(message, wire.OFTEN):
                 self.replica.receive(sender, message)
                 continue
-            if type(message) not in DONE_WITH:
-                is_worth_it = True
-            if isinstance(message, Pay):
+            is_worth_it = is_worth_it or type(message) not in DONE_WITH
+            if isinstance(message, (Probe, Beat)):  # often, too; the last branch is far away
+                self.replica.receive(sender, message)
+            elif isinstance(message, Pay):
                 self.batcher.pacing.heard(sender, message.round, self._clock())
                 self._outbound.awaits(
                     message.lane, message.round * self.quorum.total + message.lane
@@ -629,7 +631,7 @@ class Driver:
             self.hellos[sender] = message
             self._outbound.listens(sender, message.listens)
             self._outbound.gathers(sender, message.gathers)
-            self._outbound.reads_short(sender, message.shorthand)
+            self._outbound.reads_short(sender, message.short_kinds >= shorthand.KINDS)
             self.proof.comparison.knows(sender, message.compares)
         elif isinstance(message, wire.Sample):
             self.proof.comparison.on_message(sender, message, self._clock())

@@ -188,4 +188,4 @@ def _frame(head: _Head, body: bytes | memoryview) -> Frame:
     for size in lengths:
         blobs.append(view[offset : offset + size])
         offset += size
-    return Frame(header, blobs)
+    return _new(Frame, (header, blobs))

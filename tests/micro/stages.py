@@ -25,6 +25,7 @@ _STAGES: Final = {
     "racos.core": "agreement",
     "racos.node.peers.wire": "frames to peers",
     "racos.node.peers.shorthand": "frames to peers",
+    "racos.node.peers.pay_parts": "frames to peers",
     "racos.transport": "frames to peers",
     "racos.storage": "log",
     "racos.node.log.records": "log",

@@ -15,6 +15,7 @@ from racos.core.messages import (
     VoteRecord,
 )
 from racos.node.log.records import BadDescriptor, decode, encode, seal, unseal
+from racos.pb import log_pb2
 
 
 @pytest.mark.parametrize(
@@ -71,3 +72,12 @@ def test_a_descriptor_is_told_from_a_damaged_one() -> None:
 def test_an_unknown_kind_is_an_error() -> None:
     with pytest.raises(ValueError, match="unknown kind 99"):
         decode(99, b"")
+
+
+@pytest.mark.parametrize("round_", [0, 1, 128, 2**63])
+@pytest.mark.parametrize("lane", [0, 8])
+def test_the_header_of_a_batch_is_what_protobuf_writes(lane, round_):
+    payload = Payload(b"descriptor", True, {8: [b"part"] * 200})
+    _, header, _ = encode(PayRecord(lane, round_, payload, 1 << 8, True))
+    fields = {"held": 1 << 8, "values": 200, "coded": True, "says_one": True}
+    assert header == log_pb2.PayRecord(lane=lane, round=round_, **fields).SerializeToString()

@@ -6,19 +6,33 @@ from collections.abc import Sequence
 
 import pytest
 
-from racos.core.messages import Beat, Buffer, Message, Pay, Payload, Skip, State, Vote
+from racos.core.messages import (
+    Beat,
+    Buffer,
+    Message,
+    Pay,
+    Payload,
+    Probe,
+    ProbeReply,
+    Skip,
+    State,
+    Vote,
+)
 from racos.core.outbox import ALL
+from racos.mvcc.command import Put
 from racos.node.peers import shorthand, wire
 from racos.node.peers.outbound import Outbound
+from racos.node.peers.whole import WholePay
 from racos.pb import peer_pb2 as pb
+from tests.node.cluster import Cluster, Port
 
 ONE = State(1, 5, 9, 0, 1, 0b010)
 SKIP = Skip(2, -1, 40)
 BATCH = Pay(0, 7, 5, Payload(b"batch"), 0b100)
+CODED = Pay(0, 7, 5, Payload(b"coded", True, {2: [b"part"]}), 0b100)
 RARE: list[Message] = [
     State(1, 5, 9, 0, 0, 0b010),
     State(1, 5, 9, 2, 1, 0b010),
-    Pay(0, 7, 5, Payload(b"coded", True, {2: [b"part"]}), 0b100),
     Vote(0, 1, 1, 0, 1),
 ]
 
@@ -80,12 +94,102 @@ def test_a_frame_can_be_read_however_its_parts_came_together() -> None:
     for lane in (1, 2):
         outbound.reads_short(lane, True)
     outbound.send([(ALL, SKIP)], 0b110, 15, 0.0)  # held, in shorthand
-    outbound.send([(ALL, Beat(3, 4)), (1, RARE[2]), (1, BATCH)], 0b010, 15, 0.0)
+    outbound.send([(ALL, Beat(3, 4)), (ALL, RARE[2]), (1, CODED), (1, BATCH)], 0b010, 15, 0.0)
     frames = [wire.decode(header, blobs, 3) for lane, header, blobs in link.sent if lane == 1]
     assert frames[0] == [ONE]
-    skip, pay, coded, beat = frames[1]
-    assert (skip, beat) == (SKIP, Beat(3, 4))
+    skip, beat, coded, pay, vote = frames[1]
+    assert (skip, beat, vote) == (SKIP, Beat(3, 4), RARE[2])
     assert isinstance(pay, Pay)
     assert isinstance(coded, Pay)
     assert pay.payload.descriptor == b"batch"
     assert (coded.payload.descriptor, dict(coded.payload.fragments)) == (b"coded", {2: [b"part"]})
+
+
+MOST = 2**64 - 1
+TWO_VALUES = Payload(b"two", True, {index: [b"a%d" % index, b"b%d" % index] for index in range(9)})
+EACH_KIND = [
+    ONE,
+    SKIP,
+    BATCH,
+    Probe(MOST),
+    ProbeReply(MOST, -1),
+    Beat(-1, MOST, 3, 4, back=True),
+    wire.FragmentRequest(MOST, 2**40, 70_000, 0b100000001),
+    wire.FragmentRequest(1, 2, 3, 4, bytes(range(31)) + b"\0", unchecked=True),
+    wire.FragmentReply(MOST, {8: b"last", 0: b"first"}),
+    wire.FragmentReply(5, {}),
+    Pay(8, 2**40, -1, TWO_VALUES, 0b100000010),
+    Pay(1, 2, 1, TWO_VALUES, 0),
+    WholePay(Pay(1, 2, 1, TWO_VALUES, 0b100), 0b011),
+]
+
+
+def heard(header, blobs):
+    """What a member of nine makes of a frame, in a form that can be compared."""
+    return [
+        (
+            type(each),
+            *(
+                (part.descriptor, part.coded, part.fragments) if type(part) is Payload else part
+                for part in each
+            ),
+        )
+        for each in wire.decode(header, blobs, 9)
+    ]
+
+
+def test_statements_say_what_protobuf_says():
+    blobs = []
+    header, others = shorthand.encode(EACH_KIND, blobs)
+    assert not others
+    assert heard(header, blobs) == [heard(*wire.encode([each]))[0] for each in EACH_KIND]
+    kinds = {shorthand.encode([each], [])[0][1] for each in EACH_KIND}
+    assert kinds == set(range(shorthand.KINDS))
+
+
+@pytest.mark.parametrize("message", EACH_KIND, ids=lambda message: type(message).__name__)
+def test_a_statement_that_lacks_bytes_or_blobs_is_refused(message):
+    blobs = []
+    header, _ = shorthand.encode([message], blobs)
+    for end in range(1, len(header)):
+        with pytest.raises(wire.WireError, match="cut off"):
+            heard(header[:end], blobs)
+    for end in range(len(blobs)):
+        with pytest.raises(wire.WireError, match="fewer blobs"):
+            heard(header, blobs[:end])
+
+
+@pytest.mark.parametrize("message", [Probe(7), Beat(3, 4)])
+def test_questions_and_signs_of_life_are_not_held_back(message):
+    link = Link()
+    outbound = Outbound(3, link, 2)
+    outbound.reads_short(1, True)
+    outbound.send([(ALL, ONE)], 0b010, 15, 0.0)
+    assert not link.sent
+    outbound.send([(ALL, SKIP), (ALL, message)], 0b010, 15, 0.0)
+    ((_, header, blobs),) = link.sent
+    assert shorthand.decode(header, blobs, 3) == ([ONE, SKIP, message], b"", [])
+
+
+@pytest.mark.parametrize("kinds", [0, shorthand.KINDS, shorthand.KINDS + 1])
+def test_only_a_member_that_reads_all_kinds_is_sent_any(kinds, monkeypatch):
+    cluster = Cluster(3, 1, 2)
+    cluster.run(1.0)
+    hello = pb.Frame(hello=pb.Hello(name="n", shorthand=True, compares=True, short_kinds=kinds))
+    cluster.driver(0).on_frame(1, hello.SerializeToString(), [])
+    cluster.driver(0).on_frame(2, *wire.encode([wire.Hello("new", ())]))
+    short, send = set(), Port.send
+
+    def noting(port, lane, header, blobs=()):
+        if (port.lane, lane) == (0, 1):
+            short.update(map(type, shorthand.decode(header, blobs, 3)[0]))
+        return send(port, lane, header, blobs)
+
+    monkeypatch.setattr(Port, "send", noting)
+    for lane in (0, 1):
+        value = bytes([lane]) * 5000
+        cluster.do(lane, Put(b"k", value))
+        cluster.barrier(lane)
+        cluster.run(0.2)
+        assert cluster.value(1 - lane, b"k") == value
+    assert short == ({type(each) for each in EACH_KIND} - {WholePay} if kinds else set())

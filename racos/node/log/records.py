@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import IntEnum
+from functools import lru_cache
 from typing import TypeAlias
 
 from crc32c import crc32c
@@ -22,8 +23,10 @@ from racos.core.messages import (
 from racos.core.quorum import bits
 from racos.pb import log_pb2 as pb
 from racos.storage.log import Log, LogError, Place
+from racos.varint import varint
 
 _CRC_BYTES = 4
+_ROUND_TAG = b"\x10"  # of PayRecord.round
 
 
 class Kind(IntEnum):
@@ -96,15 +99,18 @@ def _encode_pay(record: PayRecord) -> LogRecord:
             part = payload.fragments[index]
             values = len(part)
             blobs.extend(part)
-    header = pb.PayRecord(
-        lane=lane,
-        round=round_,
-        held=held,
-        values=values,
-        coded=payload.coded,
-        says_one=says_one,
-    )
-    return Kind.PAY, header.SerializeToString(), blobs
+    before, after = _around_round(lane, held, values, payload.coded, says_one)
+    return Kind.PAY, before + (_ROUND_TAG + varint(round_) if round_ else b"") + after, blobs
+
+
+@lru_cache(1024)
+def _around_round(
+    lane: int, held: int, values: int, coded: bool, says_one: bool
+) -> tuple[bytes, bytes]:
+    """Of the header of a batch's record. It is the same from round to round, and nothing else in a
+    round needs protobuf, whose code would have to come from memory for it."""
+    after = pb.PayRecord(held=held, values=values, coded=coded, says_one=says_one)
+    return pb.PayRecord(lane=lane).SerializeToString(), after.SerializeToString()
 
 
 def decode(kind: int, header: bytes) -> tuple[Record, int]:

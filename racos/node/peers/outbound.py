@@ -17,6 +17,7 @@ from racos.core.messages import Buffer, Message, Pay, ProbeReply, Skip, State
 from racos.core.outbox import ALL
 from racos.core.reads import NO_READ
 from racos.node.peers import shorthand, wire
+from racos.node.peers.fragment_messages import AboutFragments
 from racos.node.peers.whole import WholePay, whole
 from racos.node.ports import Link
 
@@ -24,6 +25,7 @@ HOLD_SECONDS = 0.025  # so long a member that nobody reads or watches at may lag
 # Of a frame with questions for fragments, or answers: the peer works on it while the next is made.
 BUNDLE_MESSAGES = 64
 BUNDLE_BYTES = 64 << 10
+_PATIENT = frozenset((State, Skip))  # of what is said in shorthand, these can wait
 
 
 class Outbound:
@@ -51,7 +53,7 @@ class Outbound:
         self._told = [0] * total  # by lane: below it, everything was said to it that was decided
         self._held: dict[int, bytes] = {}  # by lane: what goes with its next frame
         # Inside of `bundling`, by lane: what is not sent yet, and the bytes of fragments in it.
-        self._bundles: dict[int, tuple[list[wire.NodeMessage], int]] | None = None
+        self._bundles: dict[int, tuple[list[AboutFragments], int]] | None = None
         self._data = data
         self._gathering = 0  # bit set of lanes that want large values whole
         self._listening = 0  # bit set of lanes that want to be told of everything at once
@@ -84,8 +86,11 @@ class Outbound:
     def tell(self, peer: int, message: wire.NodeMessage | wire.HashReply) -> None:
         """Send one message now; but see `bundling`."""
         bundles = self._bundles
-        if bundles is None or not isinstance(message, wire.ABOUT_FRAGMENTS):
+        if not isinstance(message, wire.ABOUT_FRAGMENTS):
             self._link.send(peer, *wire.encode([message]))
+            return
+        if bundles is None:
+            self._send_bundle(peer, [message])
             return
         messages, size = bundles.pop(peer, ([], 0))
         messages.append(message)
@@ -94,7 +99,15 @@ class Outbound:
         if len(messages) < BUNDLE_MESSAGES and size < BUNDLE_BYTES:
             bundles[peer] = messages, size
         else:
-            self._link.send(peer, *wire.encode(messages))
+            self._send_bundle(peer, messages)
+
+    def _send_bundle(self, peer: int, messages: list[AboutFragments]) -> None:
+        if self._reading_short >> peer & 1:
+            blobs: list[Buffer] = []
+            header, _ = shorthand.encode(messages, blobs)
+        else:
+            header, blobs = wire.encode(messages)
+        self._link.send(peer, header, blobs)
 
     @contextmanager
     def bundling(self) -> Iterator[None]:
@@ -106,7 +119,7 @@ class Outbound:
         finally:
             bundles, self._bundles = self._bundles, outer
             for peer, (messages, _) in bundles.items():
-                self._link.send(peer, *wire.encode(messages))
+                self._send_bundle(peer, messages)
 
     def send(
         self, sends: Sequence[tuple[int, Message]], connected: int, frontier: int, now: float
@@ -133,8 +146,11 @@ class Outbound:
         patient = False
         if common:
             shared, rest, _ = self._encode(common)
-            # What can be said in shorthand to all can wait.
-            patient = not rest if self._is_short else all(map(_can_wait, common))
+            patient = (
+                not rest and _PATIENT.issuperset(map(type, common))
+                if self._is_short
+                else all(map(_can_wait, common))
+            )
         awaits, told = self._awaits, self._told
         for peer in self._lanes:
             more = own.get(peer, ())

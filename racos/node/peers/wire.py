@@ -36,29 +36,16 @@ from racos.core.messages import (
     VowRequest,
 )
 from racos.core.quorum import bits
-from racos.node.peers import shorthand
+from racos.node.peers import pay_parts, shorthand
+from racos.node.peers.fragment_messages import FragmentReply as FragmentReply
+from racos.node.peers.fragment_messages import FragmentRequest as FragmentRequest
+from racos.node.peers.shorthand import KINDS
 from racos.node.peers.whole import WholePay
 from racos.pb import peer_pb2 as pb
 
 
 class WireError(Exception):
     """A peer sent a frame that does not make sense; its connection is to be dropped."""
-
-
-class FragmentRequest(NamedTuple):
-    """Please send what you have, among `want`, of one coded value."""
-
-    number: int
-    position: int
-    value_index: int
-    want: int  # bit set of fragments
-    whole: bytes = b""  # the value's digest: cut them from it, if it is in memory
-    unchecked: bool = False  # who asks checks them, and asks again if one is damaged
-
-
-class FragmentReply(NamedTuple):
-    number: int
-    fragments: dict[int, Buffer]
 
 
 class Hello(NamedTuple):
@@ -76,6 +63,7 @@ class Hello(NamedTuple):
     grows: bool = True  # changes of the number of voters
     directory: int = 0  # the number of its directory
     gathers: bool = False  # it reads large values as soon as they are written: see whole.py
+    short_kinds: int = KINDS  # of statements that it reads; 0 where there were only three
 
 
 class Behind(NamedTuple):
@@ -159,31 +147,12 @@ def encode(messages: Iterable[NodeMessage | WholePay | HashReply]) -> tuple[byte
     return frame.SerializeToString(), blobs
 
 
-def _add_whole_pay(frame: pb.Frame, message: WholePay, blobs: list[Buffer]) -> None:
-    pay, spare = message
-    _add_pay(frame, pay, blobs)
-    if pay.held:
-        frame.pays[-1].spare = spare
-        for index in bits(spare):
-            blobs.extend(pay.payload.fragments[index])
-
-
-def _add_pay(frame: pb.Frame, pay: Pay, blobs: list[Buffer]) -> None:
+def _add_pay(frame: pb.Frame, pay: Pay | WholePay, blobs: list[Buffer]) -> None:
     assert not frame.HasField("chunk")
     assert not frame.fragment_replies
-    payload = pay.payload
-    parts = [payload.fragments[index] for index in bits(pay.held)] if payload.coded else []
-    frame.pays.add(
-        lane=pay.lane,
-        round=pay.round,
-        previous=pay.previous,
-        held=pay.held,
-        values=len(parts[0]) if parts else 0,
-        coded=payload.coded,
-    )
-    blobs.append(payload.descriptor)
-    for part in parts:
-        blobs.extend(part)
+    to = frame.pays.add()
+    head = pay_parts.split(pay, blobs)
+    to.lane, to.round, to.previous, to.held, to.spare, to.values, to.coded = head
 
 
 def _add_state(frame: pb.Frame, state: State, _blobs: list[Buffer]) -> None:
@@ -294,6 +263,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.members = hello.members
     frame.hello.grows, frame.hello.directory = hello.grows, hello.directory
     frame.hello.gathers = hello.gathers
+    frame.hello.short_kinds = hello.short_kinds
     frame.hello.SetInParent()
 
 
@@ -335,7 +305,7 @@ def _add_hash_reply(frame: pb.Frame, reply: HashReply, _blobs: list[Buffer]) -> 
 
 _ADD: dict[type, Callable[[pb.Frame, Any, list[Buffer]], None]] = {
     Pay: _add_pay,
-    WholePay: _add_whole_pay,
+    WholePay: _add_pay,
     State: _add_state,
     Vote: _add_vote,
     Decide: _add_decide,
@@ -406,21 +376,11 @@ _Blobs: TypeAlias = Iterator[Buffer]
 
 
 def _pays(pays: Sequence[pb.Pay], blobs: _Blobs, total: int) -> list[Pay]:
-    found = []
-    for pay in pays:
-        if (pay.held | pay.spare) >> total or pay.held & pay.spare:
-            raise WireError(f"fragments {pay.held:b} and {pay.spare:b} of {total}")
-        if bool(pay.values) != bool(pay.coded and pay.held):
-            raise WireError(f"batch with {pay.values} values per fragment, coded {pay.coded}")
-        descriptor = bytes(next(blobs))
-        fragments: dict[int, list[Buffer]] = {}
-        if pay.values:
-            for index in (*bits(pay.held), *bits(pay.spare)):
-                fragments[index] = [next(blobs) for _ in range(pay.values)]
-        payload = Payload(descriptor, pay.coded, fragments)
-        lane = _checked(pay.lane, total)
-        found.append(Pay(lane, pay.round, pay.previous, payload, pay.held))
-    return found
+    heads = [(p.lane, p.round, p.previous, p.held, p.spare, p.values, p.coded) for p in pays]
+    try:
+        return [pay_parts.joined(head, blobs, total) for head in heads]
+    except ValueError as error:
+        raise WireError(str(error)) from None
 
 
 def _chunk(chunk: pb.Chunk, blobs: _Blobs, _total: int) -> list[Chunk]:
@@ -543,7 +503,8 @@ def _vow_replies(replies: Sequence[pb.VowReply], _blobs: _Blobs, _total: int) ->
 def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     name, urls = hello.name, tuple(hello.client_urls)
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
-    return [Hello(name, urls, hello.listens, *knows, hello.directory, hello.gathers)]
+    rest = hello.directory, hello.gathers, hello.short_kinds
+    return [Hello(name, urls, hello.listens, *knows, *rest)]
 
 
 def _samples(samples: Sequence[pb.Sample], _blobs: _Blobs, _total: int) -> list[Sample]:
