@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 FIRST = "ad66fae"  # the commit that every later version must work beside
+THREE_KINDS = "4f063e9"  # reads shorthand, but only the first three kinds of statements
 PACKAGES = ("racos", "etcdshim", "cluster")
 VALUE_BYTES = (10, 3000, 60_000)  # the last two are coded
 PATIENCE = 20.0
@@ -27,10 +28,12 @@ PATIENCE = 20.0
 
 @pytest.fixture(scope="module")
 def first_version(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Its source."""
-    tree = tmp_path_factory.mktemp("first")
+    return source_of(FIRST, tmp_path_factory.mktemp("first"))
+
+
+def source_of(commit: str, tree: Path) -> Path:
     archive = subprocess.run(
-        ["git", "archive", FIRST, *PACKAGES], cwd=ROOT, capture_output=True, check=False
+        ["git", "archive", commit, *PACKAGES], cwd=ROOT, capture_output=True, check=False
     )
     if archive.returncode:
         pytest.skip(f"this copy has no history: {archive.stderr.decode().strip()}")
@@ -150,3 +153,16 @@ def test_members_of_the_first_version_are_replaced_one_by_one(first_version: Pat
                 pb.LeaseTimeToLiveRequest(ID=7, keys=True), timeout=PATIENCE
             )
             assert len(lease.keys) == len(range(0, written, 5))
+
+
+def test_members_that_know_less_shorthand_work_beside_new_ones(tmp_path):
+    cluster = Upgraded(source_of(THREE_KINDS, tmp_path))
+    cluster.new.update(cluster.names[:2])
+    with cluster:
+        for number in range(18):
+            with channel(cluster.endpoints()[number // 3 % 3]) as open_channel:
+                request = pb.PutRequest(key=b"k%05d" % number, value=value(number))
+                KVStub(open_channel).Put(request, timeout=PATIENCE)
+        assert len(set(everything(cluster, 18))) == 1
+        for name in cluster.names:
+            assert "bad_frame" not in cluster.log_path(name).read_text()
