@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from racos.buffers import Buffer
 
-__all__ = ["VECTOR_MAX", "Buffer", "rest_of", "write_all"]
+__all__ = ["VECTOR_MAX", "Buffer", "end_of", "rest_of", "write_all"]
 
 VECTOR_MAX = 1024  # Linux takes at most so many buffers in one call
 
@@ -29,3 +29,13 @@ def rest_of(buffers: Sequence[Buffer], written: int) -> list[Buffer]:
             return [memoryview(buffer)[written:], *buffers[index + 1 :]]
         written -= len(buffer)
     return []
+
+
+def end_of(buffers: Sequence[Buffer], count: int) -> bytes:
+    """A copy of their last `count` bytes."""
+    end = b""
+    for buffer in reversed(buffers):
+        if len(end) == count:
+            break
+        end = bytes(buffer[len(end) - count :]) + end
+    return end

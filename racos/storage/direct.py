@@ -4,7 +4,7 @@ The way through the cache took a quarter of the CPU of a put of 1 MiB, and pushe
 read; the log is not read back soon. What goes past it must begin and end at a block's border, in
 the file and in memory: so it is copied once into memory that is aligned, and the bytes that share
 their first or last block with others go through the cache as usual. The kernel keeps the two views
-of a file in step.
+of a file in step. But then the disk is waited for twice, so the log writes whole blocks.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from contextlib import suppress
 from racos.buffers import Buffer
 from racos.storage.buffers import write_all
 
-__all__ = ["DIRECT_BYTES_MIN", "DirectWriter"]
+__all__ = ["BLOCK_BYTES", "DIRECT_BYTES_MIN", "DirectWriter"]
 
-DIRECT_BYTES_MIN = 512 << 10  # below, three calls cost more than a copy
-_BLOCK_BYTES = 4096  # a multiple of what any usual device asks for
+DIRECT_BYTES_MIN = 128 << 10  # below it gains nothing, and what is in the cache is read quicker
+BLOCK_BYTES = 4096  # a multiple of what any usual device asks for
 _PIECE_BYTES = 4 << 20
 _HUGE_PAGE_BYTES = 2 << 20
 _FLAG = getattr(os, "O_DIRECT", 0)  # not every system has it
@@ -71,7 +71,7 @@ class DirectWriter:
             size = _next_piece(offset, end)
             piece = memory[:size]
             _fill(piece, parts)
-            is_whole = not (offset | size) % _BLOCK_BYTES
+            is_whole = not (offset | size) % BLOCK_BYTES
             try:
                 write_all(direct if is_whole else fd, [piece], offset)
             except OSError as error:
@@ -94,9 +94,9 @@ def _in_huge_pages(size: int) -> memoryview:
 
 def _next_piece(offset: int, end: int) -> int:
     """Bytes up to the next border, or of whole blocks, or what is left in the last one."""
-    if offset % _BLOCK_BYTES:
-        return min(end - offset, -offset % _BLOCK_BYTES)
-    blocks = (end - offset) // _BLOCK_BYTES * _BLOCK_BYTES
+    if offset % BLOCK_BYTES:
+        return min(end - offset, -offset % BLOCK_BYTES)
+    blocks = (end - offset) // BLOCK_BYTES * BLOCK_BYTES
     return min(blocks, _PIECE_BYTES) or end - offset
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from racos.buffers import Buffer, unwritten
-from racos.storage.buffers import VECTOR_MAX, rest_of, write_all
-from racos.storage.direct import DIRECT_BYTES_MIN, DirectWriter
+from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
+from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter
 from racos.storage.release import Releaser
 
 __all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable"]
@@ -165,11 +165,14 @@ class OsFile:
     cache.
     """
 
-    __slots__ = ("_direct", "_fd")
+    __slots__ = ("_direct", "_fd", "_last_block")
 
     def __init__(self, fd: int, direct: DirectWriter | None = None) -> None:
         self._fd = fd
         self._direct = direct
+        # Place and bytes of the block with which the last write ended, if that went past the cache.
+        # The next one is likely to begin in it, and would have to read it from the disk first.
+        self._last_block = _NO_BLOCK
 
     def read(self, offset: int, length: int) -> bytes:
         data = os.pread(self._fd, length, offset)
@@ -198,16 +201,21 @@ class OsFile:
         return data[:count] if offset + count >= self.size() else None
 
     def write(self, data: Buffer, offset: int) -> None:
+        self._last_block = _NO_BLOCK
         write_all(self._fd, [data], offset)
 
     def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
         # The usual case is one call that writes and syncs: each return from the kernel has to wait
         # for the GIL again, so a second call can cost more than the sync itself.
         wanted = sum(map(len, buffers))
-        direct = self._direct if wanted >= DIRECT_BYTES_MIN else None
-        if direct is not None and direct.write(self._fd, buffers, offset):
+        (place, block), self._last_block = self._last_block, _NO_BLOCK
+        if place != offset - offset % BLOCK_BYTES:
+            block = b""
+        if wanted >= DIRECT_BYTES_MIN and self._write_direct(buffers, offset, block):
             os.fdatasync(self._fd)
             return
+        if block:
+            write_all(self._fd, [block], place)  # now the cache has it
         if len(buffers) <= VECTOR_MAX:
             written = self._write_through(buffers, offset)
             if written == wanted:
@@ -218,6 +226,7 @@ class OsFile:
         os.fdatasync(self._fd)
 
     def truncate(self, size: int) -> None:
+        self._last_block = _NO_BLOCK
         os.ftruncate(self._fd, size)
 
     def sync(self) -> None:
@@ -229,6 +238,19 @@ class OsFile:
     def close(self) -> None:
         os.close(self._fd)
 
+    def _write_direct(self, buffers: Sequence[Buffer], offset: int, block: bytes) -> bool:
+        """From the beginning of the block at `offset`, which holds `block` if that is not empty."""
+        if self._direct is None:
+            return False
+        before = offset % BLOCK_BYTES
+        head = block[:before] or self.read(offset - before, before).ljust(before, b"\0")
+        if not self._direct.write(self._fd, [head, *buffers], offset - before):
+            return False
+        end = offset + sum(map(len, buffers))
+        if not end % BLOCK_BYTES:
+            self._last_block = end - BLOCK_BYTES, end_of(buffers, BLOCK_BYTES)
+        return True
+
     def _write_through(self, buffers: Sequence[Buffer], offset: int) -> int:
         try:
             return os.pwritev(self._fd, buffers, offset, os.RWF_DSYNC)
@@ -239,6 +261,7 @@ class OsFile:
             return 0
 
 
+_NO_BLOCK = -1, b""
 _OPEN_FLAGS = os.O_RDWR | os.O_CLOEXEC
 
 

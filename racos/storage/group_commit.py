@@ -11,6 +11,7 @@ from functools import partial
 
 from racos.buffers import Buffer
 from racos.storage.ballast import Ballast, insist
+from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN
 from racos.storage.disk import Disk, File
 from racos.storage.record import SegmentHeader
 from racos.storage.removed import Removed, write_removed
@@ -117,8 +118,10 @@ class GroupCommit:
     def _buffers(self, write: Write) -> list[Buffer]:
         buffers = _joined(write.buffers)
         end = write.offset + write.size
-        if end > self.zeroed_to and write.size <= AHEAD_BYTES:
-            ahead = max(0, min(AHEAD_BYTES, self._segment_bytes - end))
+        is_direct = write.size >= DIRECT_BYTES_MIN
+        if is_direct or (end > self.zeroed_to and write.size <= AHEAD_BYTES):
+            wanted = -end % BLOCK_BYTES if is_direct else AHEAD_BYTES
+            ahead = max(0, min(wanted, self._segment_bytes - end))
             buffers.append(_ZEROS[:ahead])
             end += ahead
         self.zeroed_to = max(self.zeroed_to, end)

@@ -14,6 +14,7 @@ import pytest
 from racos.storage import direct
 from racos.storage.buffers import Buffer, write_all
 from racos.storage.disk import OsDisk, OsFile
+from tests.storage.test_log import commit, open_log
 
 LARGE = direct.DIRECT_BYTES_MIN
 
@@ -151,7 +152,7 @@ def test_all_of_it_is_written_before_the_sync(
     monkeypatch.setattr(direct, "write_all", writing)
     monkeypatch.setattr(os, "fdatasync", syncing)
     file.write_sync([bytes(LARGE)], 7)
-    assert done == ["write", "write", "write", "sync"], "its beginning, its blocks and its end"
+    assert done == ["write", "write", "sync"], "its blocks and its end"
     file.close()
 
 
@@ -172,3 +173,51 @@ def test_two_files_of_a_directory_may_be_written_at_once(tmp_path: Path) -> None
         thread.join(timeout=30)
     for name, content in contents.items():
         assert (tmp_path / name).read_bytes() == 5 * content
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_writes_that_begin_in_the_last_block_keep_what_else_is_in_it(tmp_path, seed):
+    """Whatever has changed that block in between."""
+    source = random.Random(seed)
+    file, _ = opened(tmp_path / "a")
+    wanted = bytearray()
+    for _ in range(250):
+        offset = max(0, len(wanted) - source.choice((0, 1, 100, 2000, 4096, 5000)))
+        how = source.choice(("large", "large", "small", "unsynced", "cut"))
+        content = source.randbytes(LARGE + -offset % 4096 if how == "large" else 50)
+        if how == "cut":
+            file.truncate(offset)
+            del wanted[offset:]
+            continue
+        if how == "unsynced":
+            file.write(content, offset)
+        else:
+            file.write_sync([*pieces(source, content[:-9]), content[-9:], b""], offset)
+        wanted[offset : offset + len(content)] = content
+        assert file.size() == len(wanted)
+    file.close()
+    assert (tmp_path / "a").read_bytes() == wanted
+
+
+def test_a_large_commit_of_the_log_is_one_write_and_no_read(tmp_path, monkeypatch):
+    opened(tmp_path / "a")[0].close()
+    (tmp_path / "log").mkdir()
+    log, _ = open_log(OsDisk(tmp_path / "log"))
+    blobs = [random.Random(extra).randbytes(LARGE + extra) for extra in (1, 777, 3000)]
+    writes = []
+
+    def writing(fd, buffers, offset):
+        writes.append(offset)
+        write_all(fd, buffers, offset)
+
+    with monkeypatch.context() as watched:
+        watched.setattr(direct, "write_all", writing)
+        for blob in blobs:
+            log.append(1, b"header", [blob])
+            commit(log)
+            watched.setattr(os, "pread", lambda *_: pytest.fail("the last block is known"))
+    assert len(writes) == len(blobs)
+    log.close()
+    log, entries = open_log(OsDisk(tmp_path / "log"))
+    assert [log.read(entry.blob_places[0]) for entry in entries] == blobs
+    log.close()

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 import pytest
 
+from racos.storage.direct import BLOCK_BYTES
 from racos.storage.group_commit import AHEAD_BYTES
 from racos.storage.log import Appended, GroupCommit, Log, LogError, Place
 from racos.storage.memdisk import MemDisk
@@ -215,16 +216,17 @@ def test_small_batches_find_zeros_written_ahead_in_each_segment() -> None:
     large = size_after(1 << 20)  # writes itself only
     assert large < (1 << 20) + 30_000
     assert size_after(1 << 20) < large  # the next segment
-    assert size_after(10) == size_after(1000) > (1 << 20) + AHEAD_BYTES
+    assert size_after(BLOCK_BYTES) == size_after(1000) > (1 << 20) + AHEAD_BYTES
 
 
 @pytest.mark.parametrize("length", [AHEAD_BYTES, 2 * AHEAD_BYTES, 4 * AHEAD_BYTES - 1000])
-def test_a_batch_larger_than_the_zeros_writes_none(length: int) -> None:
+def test_a_batch_larger_than_the_zeros_fills_no_further_block(length: int) -> None:
     disk = MemDisk()
     log, _ = open_log(disk)
     log.append(1, b"x", [bytes(length)])
     commit(log)
-    assert length < len(disk.content(FIRST)) < length + 1000
+    end = length + 1000
+    assert length < len(disk.content(FIRST)) <= end + -end % BLOCK_BYTES
 
 
 def test_a_failed_sync_is_raised_and_its_batch_never_becomes_durable() -> None:
