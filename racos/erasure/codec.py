@@ -79,6 +79,8 @@ class Codec:
         """
         size = self._check(fragments, length)
         missing = [index for index in range(self.data) if index not in fragments]
+        if missing and self._direct is not None and length >= _DIRECT_BYTES_MIN:
+            return self._direct.decode(fragments, length)
         rebuilt = self._rebuild(fragments, length, missing) if missing else {}
         parts = [rebuilt[i] if i in rebuilt else fragments[i] for i in range(self.data)]
         padding = size * self.data - length

@@ -12,11 +12,21 @@ import ctypes
 import struct
 from collections.abc import Mapping, Sequence
 
-from racos.buffers import Buffer, unwritten
+from racos.buffers import Buffer, unwritten, unwritten_bytes
 
 # As the wheels of pyeclib name the copy they carry, and as distributions do.
 _NAMES = ("libisal-pyeclib.so.2", "libisal.so.2")
 _TABLE_BYTES = 32  # of each element of the matrix
+# Room for Python's Py_buffer: eleven fields, of which the address is the first.
+_Exported = ctypes.c_void_p * 11
+_export = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int)(
+    ("PyObject_GetBuffer", ctypes.pythonapi)
+)
+_release = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyBuffer_Release", ctypes.pythonapi))
+# Not ctypes.memmove, which gives way to other threads: see `_loaded`.
+_copy = ctypes.PYFUNCTYPE(None, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_size_t)(
+    ("memcpy", ctypes.pythonapi)
+)
 
 
 class DirectEncoder:
@@ -60,17 +70,39 @@ class DirectEncoder:
     def rebuild(self, fragments: Mapping[int, Buffer], missing: Sequence[int]) -> list[memoryview]:
         """The missing fragments from any `data` others, which all have the same size."""
         sources = sorted(fragments)[: self._data]
-        # Only a view has to be copied, as it does not say where it lies.
-        given = [
-            fragment if isinstance(fragment, bytes | bytearray) else bytes(fragment)
-            for fragment in map(fragments.__getitem__, sources)
-        ]
+        given = [_contiguous(fragments[index]) for index in sources]
+        tables = self._tables_from(sources, missing)
+        addresses = [_address(fragment) for fragment in given]
+        return self._multiply(tables, len(missing), addresses, len(given[0]))
+
+    def decode(self, fragments: Mapping[int, Buffer], length: int) -> bytes:
+        """The value from any `data` of its fragments. Each part is copied, or rebuilt, straight to
+        its place."""
+        size = -(-length // self._data)
+        sources = sorted(fragments)[: self._data]
+        given = [_contiguous(fragments[index]) for index in sources]
+        if list(map(len, given)) != [size] * self._data:  # nothing below would notice
+            raise ValueError(f"need {self._data} fragments of {size} bytes")
+        addresses = [_address(fragment) for fragment in given]
+        value = unwritten_bytes(length)
+        begin = _address(value)
+        for index, at in enumerate(range(0, length, size)):
+            count = min(size, length - at)  # without the padding
+            if index in sources:
+                _copy(begin + at, addresses[sources.index(index)], count)
+            else:
+                tables, place = self._tables_from(sources, [index]), _pointers([begin + at])
+                self._encode(count, self._data, 1, tables, _pointers(addresses), place)
+        return value
+
+    def _tables_from(
+        self, sources: Sequence[int], missing: Sequence[int]
+    ) -> ctypes.Array[ctypes.c_ubyte]:
         case = (*sources, *missing)
         tables = self._rebuilding.get(case)
         if tables is None:
             tables = self._rebuilding[case] = self._tables_of(self._rows(sources, missing))
-        addresses = [_address(fragment) for fragment in given]
-        return self._multiply(tables, len(missing), addresses, len(given[0]))
+        return tables
 
     def _rows(self, sources: Sequence[int], missing: Sequence[int]) -> bytes:
         """What to multiply the fragments `sources` with to get the missing ones."""
@@ -120,10 +152,22 @@ def _loaded() -> ctypes.PyDLL:
     raise OSError(f"none of {', '.join(_NAMES)} can be loaded")
 
 
-def _address(data: bytes | bytearray) -> int:
+def _contiguous(data: Buffer) -> Buffer:
+    return bytes(data) if isinstance(data, memoryview) and not data.c_contiguous else data
+
+
+def _address(data: Buffer) -> int:
+    """Where it lies, as long as the caller keeps it."""
+    address: int
     if isinstance(data, bytearray):
-        return ctypes.addressof(ctypes.c_char.from_buffer(data))
-    address: int = struct.unpack("P", ctypes.c_char_p(data))[0]
+        address = ctypes.addressof(ctypes.c_char.from_buffer(data))
+    elif isinstance(data, memoryview):  # ctypes itself tells that only if it can be written to
+        exported = _Exported()
+        _export(data, exported, 0)
+        address = exported[0] or 0
+        _release(exported)
+    else:
+        address = struct.unpack("P", ctypes.c_char_p(data))[0]
     return address
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import tracemalloc
 from collections.abc import Sequence
 
 import pytest
@@ -107,10 +108,54 @@ def test_any_fragments_are_rebuilt_from_any_others_without_pyeclib(data: int, to
     fragments = CODECS[data, total].encode(value_of(data * 67))
     for indexes in itertools.combinations(range(total), data):
         missing = [index for index in range(total) if index not in indexes]
-        for kind in (bytes, bytearray, memoryview):
+        for kind in (bytes, bytearray, memoryview, inside_a_frame, with_gaps):
             given: dict[int, Buffer] = {index: kind(fragments[index]) for index in indexes}
             assert direct.rebuild(given, missing) == [fragments[index] for index in missing]
             assert direct.rebuild(given, missing[-1:]) == [fragments[missing[-1]]]
+
+
+def inside_a_frame(fragment):
+    return memoryview(bytearray(b"odd" + fragment + b"more")).toreadonly()[3:-4]
+
+
+def with_gaps(fragment):
+    view = memoryview(bytearray(2 * len(fragment)))[::2]
+    view[:] = fragment
+    return view
+
+
+@pytest.mark.parametrize("kind", [bytes, bytearray, inside_a_frame])
+@pytest.mark.parametrize(("data", "total"), [(2, 3), (3, 5), (4, 7), (8, 9)])
+def test_a_large_value_comes_back_whatever_is_missing_and_however_it_is_padded(data, total, kind):
+    codec, source = CODECS[data, total], random.Random(1)
+    for length in range(16 * KIB, 16 * KIB + data):
+        for indexes in itertools.combinations(range(total), data):
+            value = source.randbytes(length)  # a new one: freed memory may hold the last
+            fragments = codec.encode(value)
+            found = codec.decode({index: kind(fragments[index]) for index in indexes}, length)
+            assert type(found) is bytes
+            assert found == value
+
+
+def test_a_large_value_is_rebuilt_in_its_own_memory_and_keeps_no_frame():
+    codec, value = CODECS[3, 5], value_of(1024 * KIB)
+    fragments = codec.encode(value)
+    views = {index: inside_a_frame(fragments[index]) for index in (1, 3, 4)}
+    tracemalloc.start()
+    try:
+        assert codec.decode(views, len(value)) == value
+        _, most = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert most < 1.1 * len(value)
+    for view in views.values():
+        view.release()  # BufferError if anybody still has it
+
+
+@pytest.mark.parametrize("sizes", [(50,), (50, 49), (51, 50)])
+def test_isal_is_not_given_fewer_or_other_fragments_than_it_reads(sizes):
+    with pytest.raises(ValueError, match="need 2 fragments of 50 bytes"):
+        DirectEncoder(2, 3).decode(dict(enumerate(map(bytes, sizes), 1)), 100)
 
 
 def test_where_there_is_no_isal_to_ask_pyeclib_encodes_all(monkeypatch: pytest.MonkeyPatch) -> None:
