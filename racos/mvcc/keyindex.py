@@ -58,7 +58,7 @@ _FEW = 8  # records that are fetched one by one rather than by a scan
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
 Referred = Callable[[CodedValue, int], None]
-Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that puts replace
+Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that keys lose
 
 
 class KeyIndex:
@@ -121,8 +121,6 @@ class KeyIndex:
             self.order.add((kv.key,))
         else:
             self._supersede(previous)
-            if isinstance(previous.value, CodedValue):
-                self.outdated((previous.value.digest,))
         self.sums.live += version_hash(kv.key, self._records.put(kv))
 
     def put_all(
@@ -200,7 +198,9 @@ class KeyIndex:
             before = present[key]
             if not isinstance(before, bytes):
                 before = encode_record(before)
-            _, replaced, _, held, _ = record_fields(before)
+            _, replaced, _, held, was = record_fields(before)
+            if was == CODED:
+                self.outdated((before[CODED_DIGEST],))
             past, tombstone = past_of(key), record_head(0, revision, 0, 0, INLINE)
             entries[past + version_age(replaced, FINAL_NUMBER)] = before
             entries[past + version_age(revision, _TOMBSTONE_NUMBER)] = tombstone
@@ -501,6 +501,8 @@ class KeyIndex:
         self.sums.past += hashed
         self._shelf.put(past_key(kv.key, kv.mod_revision, number), data)
         self._records.written_bytes += len(data)
+        if isinstance(kv.value, CodedValue):
+            self.outdated((kv.value.digest,))
 
     def _kill(self, kv: KeyValue, revision: int) -> Event:
         self._count(revision)

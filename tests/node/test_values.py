@@ -9,7 +9,16 @@ import pytest
 
 from racos.erasure.verify import digest
 from racos.errors import RequestTimedOut
-from racos.mvcc.command import CodedValue, Put, Range
+from racos.mvcc.command import (
+    CodedValue,
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    Put,
+    Range,
+    Txn,
+)
 from racos.node.fragments.demand import Demand
 from racos.node.fragments.values import Timing, ValueCache
 from racos.node.log.catalog import Catalog
@@ -317,6 +326,19 @@ def test_a_key_that_changes_all_the_time_pushes_no_other_value_out(prev_kv):
         cluster.do(0, Put(b"busy", value, prev_kv=prev_kv))
     assert cache.get(digest(DATA)) == DATA
     assert [value for value in values if cache.get(digest(value))] == values[-19:]
+
+
+@pytest.mark.parametrize("guarded", [False, True], ids=["plain", "as an API server deletes"])
+def test_keys_that_come_and_go_push_no_other_value_out(guarded):
+    cluster = Cluster(3, 1, 2)
+    cache = cluster.driver(0).values.cache = ValueCache(20 * len(DATA))
+    cluster.do(0, Put(b"quiet", DATA))
+    for number in range(50):
+        key = b"job %d" % number
+        put = cluster.do(0, Put(key, bytes([number]) * len(DATA)))
+        unchanged = Compare(CompareResult.EQUAL, CompareTarget.MOD, key, put.revision)
+        cluster.do(0, Txn((unchanged,), (DeleteRange(key),), ()) if guarded else DeleteRange(key))
+    assert cache.get(digest(DATA)) == DATA
 
 
 def test_a_replaced_value_stays_if_it_is_among_the_last_or_still_wanted():

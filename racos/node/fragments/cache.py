@@ -56,8 +56,8 @@ class ValueCache:
             self._outdated_size -= self._outdated.pop(oldest, 0)
 
     def outdated(self, digests: Iterable[bytes]) -> None:
-        """These values were replaced. Watchers may want them for a moment; then they are the first
-        to make room, or a few keys that change all the time would push all others out."""
+        """These values were replaced or deleted. Watchers may want them for a moment; then they are
+        the first to make room, or a few keys that change all the time would push all others out."""
         for digest in digests:
             if digest in self._entries and digest not in self._outdated:
                 size = self._outdated[digest] = len(self._entries[digest])

@@ -144,7 +144,7 @@ class Values:
             self.cache.put_fragments(position, fragments)
 
     def outdated(self, digests: Sequence[bytes]) -> None:
-        """The keys that had these values have others now."""
+        """The keys that had these values have others now, or are gone."""
         self.cache.outdated(digests)
 
     def at_hand(self, value: CodedValue) -> bytes | None:
