@@ -122,6 +122,37 @@ EACH_KIND = [
     Pay(1, 2, 1, TWO_VALUES, 0),
     WholePay(Pay(1, 2, 1, TWO_VALUES, 0b100), 0b011),
 ]
+# Their headers and blobs, as members that are running somewhere read them.
+WRITTEN = [
+    ("000101000200000005000000000000000900000000000000", b""),
+    ("0000020000000000ffffffffffffffff2800000000000000", b""),
+    ("000200000400000005000000000000000700000000000000", b"batch"),
+    ("0003ffffffffffffffff", b""),
+    ("0004ffffffffffffffffffffffffffffffff", b""),
+    ("0005ffffffffffffffffffffffffffffffff0300000000000000040000000000000001", b""),
+    (
+        "0006ffffffffffffffff00000000000100007011010001010000"
+        "00000000000000000000000000000000000000000000000000000000000000000000",
+        b"",
+    ),
+    (
+        "0006010000000000000002000000000000000300000004000000"
+        "20000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e0001",
+        b"",
+    ),
+    ("0007ffffffffffffffff01010000", b"first last"),
+    ("0007050000000000000000000000", b""),
+    ("0008080000000000010000ffffffffffffffff02010000000000000200000001", b"two a1 b1 a8 b8"),
+    ("0008010200000000000000010000000000000000000000000000000000000001", b"two"),
+    ("0008010200000000000000010000000000000004000000030000000200000001", b"two a2 b2 a0 b0 a1 b1"),
+]
+
+
+def test_each_kind_keeps_its_bytes():
+    for message, written in zip(EACH_KIND, WRITTEN, strict=True):
+        blobs = []
+        header, _ = shorthand.encode([message], blobs)
+        assert (header.hex(), b" ".join(blobs)) == written
 
 
 def heard(header, blobs):
@@ -193,3 +224,23 @@ def test_only_a_member_that_reads_all_kinds_is_sent_any(kinds, monkeypatch):
         cluster.run(0.2)
         assert cluster.value(1 - lane, b"k") == value
     assert short == ({type(each) for each in EACH_KIND} - {WholePay} if kinds else set())
+
+
+@pytest.mark.parametrize("peer", [1, 3], ids=["voter", "guest"])
+def test_a_member_that_comes_back_may_be_of_an_earlier_version(peer, monkeypatch):
+    cluster = Cluster(3, 1, 2)
+    cluster.run(1.0)
+    driver, link = cluster.driver(0), Link()
+    monkeypatch.setattr(Port, "send", link.send)
+
+    def is_answered_short():
+        link.sent.clear()
+        driver.values.serve(peer, wire.FragmentRequest(1, 0, 0, 0b1))
+        ((_, header, _),) = link.sent
+        return header.startswith(shorthand.ZERO)
+
+    driver.on_messages(peer, [wire.Hello("new", ())])
+    assert is_answered_short()
+    driver.on_down(peer)
+    driver.on_up(peer)
+    assert not is_answered_short()
