@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
 from typing import Final
 
 _BYTES_MAX: Final = 10  # of 64 bits
+# Fourteen bits, as they are written if more follow, and if they are the last.
+_LOW: Final = [bytes((low, high)) for high in range(0x80, 0x100) for low in range(0x80, 0x100)]
+_LAST: Final = [
+    bytes((low | 0x80, high) if high else (low,)) for high in range(0x80) for low in range(0x80)
+]
 
 
-@lru_cache(4096)
 def varint(value: int) -> bytes:
-    """A number of up to 64 bits; a negative one is `value & 2**64 - 1`."""
-    out = bytearray()
-    while value >= 0x80:
-        out.append(value & 0x7F | 0x80)
-        value >>= 7
-    out.append(value)
-    return bytes(out)
+    """A number of up to 64 bits; a negative one is `value & 2**64 - 1`.
+
+    From tables, not from a cache: most revisions would miss it, and push the lengths out.
+    """
+    if value < 0x4000:
+        if value < 0:
+            raise ValueError(f"{value} is negative")
+        return _LAST[value]
+    high = value >> 14
+    return _LOW[value & 0x3FFF] + (_LAST[high] if high < 0x4000 else varint(high))
 
 
 def number_at(data: bytes, at: int) -> tuple[int, int]:

@@ -19,11 +19,13 @@ def around_value(kv: KeyValue, size: int) -> tuple[bytes, bytes]:
     key, create_revision, mod_revision, version, _, lease = kv
     if not version:
         return b"\x0a%b%b\x18%b" % (varint(len(key)), key, varint(mod_revision)), b""
-    before = b"\x0a%b%b\x10%b\x18%b\x20%b%b" % (
-        *(varint(len(key)), key),
-        *(varint(create_revision), varint(mod_revision), varint(version)),
+    before = b"".join((
+        b"\x0a", varint(len(key)), key,
+        b"\x10", varint(create_revision),
+        b"\x18", varint(mod_revision),
+        b"\x20", varint(version),
         b"\x2a" + varint(size) if size else b"",
-    )
+    ))  # fmt: skip
     return before, b"\x30" + varint(lease & (1 << 64) - 1) if lease else b""
 
 

@@ -6,7 +6,7 @@ what does not (header, events) are encoded apart and joined.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from etcdshim.api import key_value, values
 from etcdshim.api.long_work import others_first
@@ -26,13 +26,19 @@ _EVENTS_PER_STEP = 256  # about a millisecond
 class SharedEvent:
     """One event with its encodings, made when first needed: with and without the previous value."""
 
-    __slots__ = ("_bare", "_full", "event", "size")
+    __slots__ = ("_bare", "_full", "_size", "event")
 
     def __init__(self, event: Event) -> None:
         self.event = event
-        self.size = _size(event)  # bytes, about: for bounds, before the values are at hand
+        self._size = 0
         self._bare: bytes | None = None
         self._full: bytes | None = None
+
+    @property
+    def size(self) -> int:
+        """Bytes, about: for bounds, before the values are at hand."""
+        self._size = self._size or _size(self.event)
+        return self._size
 
     def encoded(self, prev_kv: bool) -> bytes | None:
         """The event as a field of an answer; None until `encode` was called for that form."""
@@ -46,11 +52,27 @@ class SharedEvent:
         return [kv.value for kv in kvs if isinstance(kv.value, CodedValue)]
 
     def encode(self, prev_kv: bool, loaded: Mapping[CodedValue, bytes]) -> bytes:
+        """Make that form; `loaded` has all of its coded values."""
+        field = self.try_encode(prev_kv, loaded.__getitem__)
+        assert field is not None
+        return field
+
+    def try_encode(
+        self, prev_kv: bool, cached: Callable[[CodedValue], bytes | None]
+    ) -> bytes | None:
+        """That form, made if it was not before; None if a value must be loaded first."""
+        field = self._full if prev_kv else self._bare
+        if field is not None:
+            return field
         is_delete, kv, before = self.event
         parts = [_IS_DELETE] if is_delete else []
-        parts += key_value.field(_KV_TAG, kv, key_value.bytes_of(kv, loaded))
-        if prev_kv and before is not None:
-            parts += key_value.field(_PREV_KV_TAG, before, key_value.bytes_of(before, loaded))
+        for tag, version in ((_KV_TAG, kv), (_PREV_KV_TAG, before if prev_kv else None)):
+            if version is not None:
+                value = version.value
+                data = cached(value) if isinstance(value, CodedValue) else value
+                if data is None:
+                    return None
+                parts += key_value.field(tag, version, data)
         field = b"".join((_EVENT_TAG, varint(sum(map(len, parts))), *parts))
         if prev_kv:
             self._full = field
@@ -100,14 +122,8 @@ class Answer:
     def try_encode(self, backend: Backend) -> list[bytes] | None:
         """The messages to send, or None when bytes must be loaded first."""
         for event in self._events:
-            if event.encoded(self._prev_kv) is None:
-                loaded: dict[CodedValue, bytes] = {}
-                for value in event.coded_values(self._prev_kv):
-                    data = backend.cached(value)
-                    if data is None:
-                        return None
-                    loaded[value] = data
-                event.encode(self._prev_kv, loaded)
+            if event.try_encode(self._prev_kv, backend.cached) is None:
+                return None
         return self._messages()
 
     async def encode(self, backend: Backend) -> list[bytes]:

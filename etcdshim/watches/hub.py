@@ -258,10 +258,33 @@ class Hub:
             if len(events) > _EVENTS_PER_STEP:
                 self.dispatched = revision
                 yield from self._dispatch_long(revision, events)
+            elif len(events) == 1:
+                self._dispatch_one(revision, events[0])
+                self.dispatched = revision
             else:
                 self._dispatch(revision, events)
                 self.dispatched = revision
         self.dispatched = self._target
+
+    def _dispatch_one(self, revision: int, event: Event) -> None:
+        """As `_dispatch`, of nearly all revisions: there is nothing to gather, nor to split."""
+        shared = SharedEvent(event)
+        made: dict[tuple[bytes, bool], Answer | bytes] = {}  # as in `_hand_out`
+        for watcher in self._index.matching(event.kv.key):
+            if revision < watcher.position or (watcher.is_filtered and not watcher.wants(event)):
+                continue
+            if not watcher.session.has_room():
+                self._leave_behind(watcher, revision)
+                continue
+            alike = watcher.id_field, watcher.prev_kv
+            answer = made.get(alike)
+            if answer is None:
+                header = self.header_at(revision)
+                field = shared.try_encode(watcher.prev_kv, self._backend.cached)
+                answer = made[alike] = (
+                    header + watcher.id_field + field if field else watcher.answer(header, [shared])
+                )
+            watcher.session.put_answer(watcher, answer)
 
     def _dispatch(self, revision: int, events: Sequence[Event]) -> None:
         """Give one revision's events to the synced watchers, all of them in one answer each."""

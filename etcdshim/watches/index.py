@@ -54,12 +54,13 @@ class WatcherIndex(Generic[W]):
             self._open_starts.remove(start)
 
     def matching(self, key: bytes) -> Iterator[W]:
-        """Watchers whose span holds `key`. The index must not change while iterating."""
-        if key in self._keys:
-            yield from self._keys[key]
-        for start in self._open_starts[: bisect_right(self._open_starts, key)]:
-            yield from self._open[start]
-        yield from self._spans.matching(key)
+        """Watchers whose span holds `key` now; the index may change while they are gone through."""
+        found = list(self._keys.get(key, ()))
+        if self._open_starts:
+            for start in self._open_starts[: bisect_right(self._open_starts, key)]:
+                found += self._open[start]
+        self._spans.collect(key, found)
+        return iter(found)
 
 
 def _discard(groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> bool:
@@ -106,11 +107,11 @@ class _SpanTree(Generic[W]):
             if self._empty > _FRESH_MIN + len(self._groups):
                 self._rebuild()
 
-    def matching(self, key: bytes) -> Iterator[W]:
+    def collect(self, key: bytes, found: list[W]) -> None:
         for start, end, group in self._fresh:
             if start <= key < end:
-                yield from group
-        pending = [(0, len(self._tree))]
+                found += group
+        pending = [(0, len(self._tree))] if self._tree else []
         while pending:
             low, high = pending.pop()
             if low >= high:
@@ -122,7 +123,7 @@ class _SpanTree(Generic[W]):
             start, end, group = self._tree[middle]
             if start <= key:
                 if key < end:
-                    yield from group
+                    found += group
                 pending.append((middle + 1, high))
 
     def _rebuild(self) -> None:

@@ -27,6 +27,7 @@ from etcdshim.rpc.asgi import GrpcApp, Unary
 from etcdshim.rpc.unary import UnaryCalls
 from etcdshim.rpc.wire import frame
 from racos.mvcc.command import Command, LeaseGrant
+from racos.varint import varint
 from tests.etcdshim.asgi_support import plain_http
 
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
@@ -414,3 +415,12 @@ def test_a_number_that_never_ends_takes_no_time(start: bytes, read: Any) -> None
     begun = time.process_time()
     assert read(start + b"\xff" * 1_500_000) is None
     assert time.process_time() - begun < 1.0
+
+
+def test_numbers_are_written_as_protobuf_writes_them():
+    edges = [(1 << bits) + step for bits in range(15, 64) for step in (-1, 0, 12345)]
+    for number in (*range(1, 1 << 15), *edges, 2**64 - 1):
+        assert varint(number) == pb.ResponseHeader(cluster_id=number).SerializeToString()[1:]
+    assert varint(0) == b"\0"
+    with pytest.raises(ValueError, match="negative"):
+        varint(-1)

@@ -371,6 +371,23 @@ async def test_slow_reader_costs_positions_not_events_and_loses_nothing() -> Non
     assert revisions == list(range(2, 52))
 
 
+TWO_PUTS = pb.TxnRequest(success=[{"request_put": {"key": key}} for key in (b"a", b"b")])
+
+
+async def test_transactions_are_not_kept_for_a_slow_reader_either():
+    server = limited(watch_outbox_entries=4)
+    async with server.watch() as slow:
+        await slow.create(key=b"a", range_end=b"z")
+        slow.stream.reading.clear()
+        for _ in range(50):
+            await server.txn(TWO_PUTS)
+        slow.stream.reading.set()
+        answers = await slow.settle()
+    assert len(answers) <= 6  # what was kept, and the rest from the history in one
+    seen = [event for answer in answers for event in summary(answer)]
+    assert seen == [("put", key, revision) for revision in range(2, 52) for key in (b"a", b"b")]
+
+
 async def test_slow_reader_overtaken_by_compaction_is_told() -> None:
     server = limited(watch_outbox_entries=1)
     async with server.watch() as client:
@@ -414,14 +431,25 @@ async def test_progress_tick_skips_a_watcher_that_had_events_since_the_last() ->
     assert counts == [1, 0, 1, 1]
 
 
-async def test_watchers_with_the_same_request_share_one_message(server: Server) -> None:
+@pytest.mark.parametrize("alone", [True, False], ids=["put", "transaction"])
+async def test_watchers_with_the_same_request_share_one_message(server, alone):
     async with server.watch() as one, server.watch() as two:
         await one.create(key=b"a")
         await two.create(key=b"a")
-        await server.put(b"a", b"v")
+        await (server.put(b"a", b"v") if alone else server.txn(TWO_PUTS))
         first = await asyncio.wait_for(one.stream.answers.get(), 1)
         second = await asyncio.wait_for(two.stream.answers.get(), 1)
     assert first is second
+
+
+async def test_watchers_with_the_same_id_each_get_the_form_they_asked_for(server):
+    await server.put(b"a", b"1" * BIG)
+    async with server.watch() as bare, server.watch() as full:
+        await bare.create(key=b"a")
+        await full.create(key=b"a", prev_kv=True)
+        await server.put(b"a", b"2")
+        assert not (await bare.next()).events[0].HasField("prev_kv")
+        assert (await full.next()).events[0].prev_kv.value == b"1" * BIG
 
 
 async def test_server_stop_ends_streams_and_refuses_new_ones(server: Server) -> None:
