@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import itertools
 import random
 import tracemalloc
@@ -135,6 +136,23 @@ def test_a_large_value_comes_back_whatever_is_missing_and_however_it_is_padded(d
             found = codec.decode({index: kind(fragments[index]) for index in indexes}, length)
             assert type(found) is bytes
             assert found == value
+
+
+@pytest.mark.parametrize("indexes", [(0, 2), (1, 2)], ids=["rebuilt", "copied"])
+def test_padding_is_not_written_behind_a_large_value(indexes):
+    codec, length = CODECS[2, 3], 16 * KIB + 1
+    value = value_of(length)
+    found = codec.decode(pick(codec.encode(value + b"!"), indexes), length)
+    assert ctypes.string_at(found, length + 1) == value + b"\0"  # as Python ends all bytes
+
+
+@pytest.mark.parametrize("damaged", [1, 3, 4])
+def test_a_flipped_byte_is_detected_in_a_large_value_that_was_rebuilt(damaged):
+    codec, value = CODECS[3, 5], value_of(64 * KIB)
+    fragments = pick(list(map(bytearray, codec.encode(value))), (1, 3, 4))
+    fragments[damaged][777] ^= 1
+    with pytest.raises(BadFragment, match="does not match"):
+        check_value(codec.decode(fragments, len(value)), len(value), digest(value))
 
 
 def test_a_large_value_is_rebuilt_in_its_own_memory_and_keeps_no_frame():
