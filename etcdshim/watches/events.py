@@ -61,7 +61,7 @@ class SharedEvent:
         self, prev_kv: bool, cached: Callable[[CodedValue], bytes | None]
     ) -> bytes | None:
         """That form, made if it was not before; None if a value must be loaded first."""
-        field = self._full if prev_kv else self._bare
+        field = self.encoded(prev_kv)
         if field is not None:
             return field
         is_delete, kv, before = self.event
