@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 
 import pytest
 
@@ -21,6 +22,14 @@ if worker and PORTS_VARIABLE not in os.environ:
 # tests start and interrupt. A handler is not inherited.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_sessionstart(session):
+    """For each test a worker's pytest-rerunfailures writes twice to the controller, and then reads.
+    With Nagle's algorithm that takes 40 ms, far longer than most tests."""
+    connection = getattr(getattr(session.config, "failures_db", None), "sock", None)
+    if worker and connection is not None:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 @pytest.fixture(autouse=bool(worker))
