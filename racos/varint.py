@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-_BYTES_MAX: Final = 10  # of 64 bits
-# Fourteen bits, as they are written if more follow, and if they are the last.
+_LATER_PLACES: Final = tuple(range(3, 10))  # 64 bits take ten bytes
+# Fourteen bits, as they are written if more follow, and if they are the last: SHORT[n] is
+# `varint(n)` below 16,384, for loops in which the call would cost more than the rest.
 _LOW: Final = [bytes((low, high)) for high in range(0x80, 0x100) for low in range(0x80, 0x100)]
-_LAST: Final = [
+SHORT: Final = [
     bytes((low | 0x80, high) if high else (low,)) for high in range(0x80) for low in range(0x80)
 ]
 
@@ -20,9 +21,9 @@ def varint(value: int) -> bytes:
     if value < 0x4000:
         if value < 0:
             raise ValueError(f"{value} is negative")
-        return _LAST[value]
+        return SHORT[value]
     high = value >> 14
-    return _LOW[value & 0x3FFF] + (_LAST[high] if high < 0x4000 else varint(high))
+    return _LOW[value & 0x3FFF] + (SHORT[high] if high < 0x4000 else varint(high))
 
 
 def number_at(data: bytes, at: int) -> tuple[int, int]:
@@ -34,8 +35,11 @@ def number_at(data: bytes, at: int) -> tuple[int, int]:
     second = data[at + 1]
     if second < 0x80:  # as of nearly all lengths; the rest is slower
         return first + (second - 1 << 7), at + 2
-    number = (first & 0x7F) | (second & 0x7F) << 7
-    for place in range(2, _BYTES_MAX):
+    third = data[at + 2]
+    number = (first & 0x7F) | (second & 0x7F) << 7 | (third & 0x7F) << 14
+    if third < 0x80:
+        return number, at + 3
+    for place in _LATER_PLACES:
         byte = data[at + place]
         number |= (byte & 0x7F) << 7 * place
         if byte < 0x80:

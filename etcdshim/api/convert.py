@@ -36,7 +36,6 @@ Loaded = Mapping[CodedValue, bytes]
 _PIECE_KEYS = 512
 _PIECE_BYTES = 1 << 20
 _KVS_TAG = b"\x12"  # of a RangeResponse
-_LONG_VALUE_BYTES = 2048  # on average; protobuf takes several times as long for such messages
 
 
 def to_range(request: pb.RangeRequest) -> Range:
@@ -206,24 +205,9 @@ def answered(result: Result, loaded: Loaded) -> pb.TxnResponse:
     return response
 
 
-def listed(result: RangeResult, loaded: Loaded) -> pb.RangeResponse:
-    """The keys of a piece alone."""
-    response = pb.RangeResponse()
-    _fill_range(response, result, loaded)
-    return response
-
-
 def keys_of(piece: RangeResult, loaded: Loaded) -> bytes:
-    """As `listed`, serialized."""
-    contents = [key_value.bytes_of(kv, loaded) for kv in piece.kvs]
-    if sum(map(len, contents)) < _LONG_VALUE_BYTES * len(contents):
-        return listed(piece, loaded).SerializeToString()
-    fields = [
-        part
-        for kv, value in zip(piece.kvs, contents, strict=True)
-        for part in key_value.field(_KVS_TAG, kv, value)
-    ]
-    return b"".join(fields)
+    """The keys of a piece alone, as fields of a RangeResponse."""
+    return key_value.fields(_KVS_TAG, piece.kvs, loaded)
 
 
 def deleted(result: DeleteResult, loaded: Loaded) -> pb.DeleteRangeResponse:

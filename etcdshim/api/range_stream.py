@@ -13,10 +13,12 @@ from etcdshim.errors import BackendFailure, translate
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Stream
 from racos.mvcc.command import Range, RangeResult
+from racos.varint import varint
 
 FIRST_KEYS: Final = 10  # the first part is there at once
 KEYS_MAX: Final = 10_000
 PART_BYTES: Final = 512 * 1024  # what parts grow to
+_RESPONSE_TAG: Final = b"\x0a"  # the one field of a RangeStreamResponse
 
 
 class RangeStreamService:
@@ -60,17 +62,17 @@ class RangeStreamService:
             if left:
                 left -= len(part.kvs)
             is_last = not part.more or (wanted.limit > 0 and left == 0)
-            body = convert.listed(part._replace(count=0, more=False), await self._load(part))
+            body = convert.keys_of(part, await self._load(part))
             if is_last:
-                body.count, body.more = begun.count, part.more
-                self._headers.stamp(body.header, begun.revision)
-            await stream.send(pb.RangeStreamResponse(range_response=body))
+                end = pb.RangeResponse(more=part.more, count=begun.count)
+                body = self._headers.encoded(begun.revision) + body + end.SerializeToString()
+            await stream.send(_RESPONSE_TAG + varint(len(body)) + body)
             if is_last:
                 return
             wanted = wanted._replace(
                 key=part.kvs[-1].key + b"\0", revision=wanted.revision or begun.revision
             )
-            keys = _next_size(keys, body.ByteSize())
+            keys = _next_size(keys, len(body))
             await long_work.others_first()
 
     async def _read(self, command: Range, stream: Stream) -> RangeResult:

@@ -16,6 +16,7 @@ from racos.mvcc.command import CodedValue, Event, KeyValue
 from racos.varint import varint
 
 _HEADER_TAG = b"\x0a"  # field 1, length-delimited
+_WATCH_ID_TAG = b"\x10"  # field 2, varint
 _EVENT_TAG = b"\x5a"  # field 11, length-delimited
 _IS_DELETE = b"\x08\x01"  # of an event: field 1, varint
 _KV_TAG, _PREV_KV_TAG = b"\x12", b"\x1a"  # fields 2 and 3, length-delimited
@@ -170,4 +171,4 @@ def header_field(header: pb.ResponseHeader) -> bytes:
 
 
 def watch_id_field(watch_id: int) -> bytes:
-    return pb.WatchResponse(watch_id=watch_id).SerializeToString()
+    return _WATCH_ID_TAG + varint(watch_id & (1 << 64) - 1) if watch_id else b""

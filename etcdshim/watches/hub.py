@@ -70,20 +70,20 @@ class Watcher:
     def __init__(
         self, session: Session, watch_id: int, request: pb.WatchCreateRequest, limits: Limits
     ) -> None:
-        filters = frozenset(request.filters)
         self.session = session
         self.id = watch_id
         self.id_field = watch_id_field(watch_id)
         self.span: Span = span_of(request)
         self.start_asked = request.start_revision  # 0: from the next revision on
-        self.position = request.start_revision
+        self.position = self.start_asked
         self.prev_kv = request.prev_kv
         self.progress_notify = request.progress_notify
         self.quiet = True  # no event since the last tick of the progress timer
         self.fragment_bytes = limits.watch_fragment_bytes if request.fragment else 0
-        self.no_put = pb.WatchCreateRequest.NOPUT in filters
-        self.no_delete = pb.WatchCreateRequest.NODELETE in filters
+        filters = request.filters
         self.is_filtered = bool(filters)
+        self.no_put = self.is_filtered and pb.WatchCreateRequest.NOPUT in filters
+        self.no_delete = self.is_filtered and pb.WatchCreateRequest.NODELETE in filters
 
     def wants(self, event: Event) -> bool:
         return not (self.no_delete if event.is_delete else self.no_put)

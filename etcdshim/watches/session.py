@@ -27,7 +27,7 @@ from etcdshim.errors import (
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
-from etcdshim.watches.events import Answer
+from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import read_history
 from etcdshim.watches.hub import Hub, Watcher
 from racos.mvcc.command import Range
@@ -39,6 +39,9 @@ _CODES: dict[int, str] = {
     Code.UNAUTHENTICATED: "Unauthenticated",
 }
 _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual progress
+# Fields of answers: a message object for each costs more than joining them.
+_CREATED = pb.WatchResponse(created=True).SerializeToString()
+_CANCELED = pb.WatchResponse(canceled=True).SerializeToString()
 
 _Entry: TypeAlias = bytes | Answer
 
@@ -171,9 +174,10 @@ class WatchSession:
             return
         watcher = Watcher(self, self._choose_id(request.watch_id), request, self._limits)
         self._watchers[watcher.id] = watcher
-        self._answer(pb.WatchResponse(watch_id=watcher.id, created=True))
+        revision = self._backend.revision
+        self._put(self._headers.encoded(revision) + watcher.id_field + _CREATED, 0)
         if not watcher.start_asked:
-            watcher.position = self._backend.revision + 1
+            watcher.position = revision + 1
         if watcher.position > self._hub.dispatched:
             self._hub.add(watcher)
         else:
@@ -207,13 +211,13 @@ class WatchSession:
         return chosen
 
     def _cancel(self, watch_id: int) -> None:
-        if not self._is_taken(watch_id):
-            return
-        if watch_id in self._ended:
+        if watch_id in self._watchers:
+            self._remove(self._watchers[watch_id])
+        elif watch_id in self._ended:
             self._ended.remove(watch_id)
         else:
-            self._remove(self._watchers[watch_id])
-        self._answer(pb.WatchResponse(watch_id=watch_id, canceled=True))
+            return
+        self._put(self._headers.now() + watch_id_field(watch_id) + _CANCELED, 0)
 
     def _remove(self, watcher: Watcher) -> None:
         del self._watchers[watcher.id]
