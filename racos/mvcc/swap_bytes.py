@@ -4,8 +4,8 @@
     12 size  kind size  0a size key ..         then it is put, or deleted
     1a size  0a size  0a size key              else, if wanted, it is read
 
-Whoever looks for one takes the parts from where they would be, and then compares all that should be
-between them with what is written here for such lengths.
+Whoever looks for one takes the parts from where they would be, and then checks all that should be
+between them.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from racos.varint import number_at, varint
+from racos.varint import last_number, number_at, varint
 
 PUT: Final = 0x12  # the kinds of a change
 DELETE: Final = 0x1A
+_KINDS: Final = (PUT, DELETE)
 KEY: Final = 0x0A  # the tag with which all of them begin
 _COMPARE, _SUCCESS, _FAILURE, _RANGE = 0x0A, 0x12, 0x1A, 0x0A
 _MOD_OF: Final = b"\x10\x02\x1a"  # the target, and the key's tag
@@ -36,60 +37,52 @@ class Found(NamedTuple):
 
 def find(data: bytes, begin: int, revision_tag: int) -> Found | None:
     """The swap that begins there, if there is one. IndexError if the data end before."""
-    at = number_at(data, begin + 1)[1] + len(_MOD_OF)
-    size, first = number_at(data, at)
-    compared = first + size
-    key = data[first:compared]
-    revision, stop = _revision_at(data, compared, revision_tag)
-    at = number_at(data, stop + 1)[1]
-    kind = data[at]
+    size = data[begin + 1]
+    if size < 0x80:  # so is the size of the key in it
+        stop, first, key_size = begin + 2 + size, begin + 6, data[begin + 5]
+    else:
+        size, at = number_at(data, begin + 1)
+        stop = at + size
+        key_size, first = number_at(data, at + len(_MOD_OF))
+    compared = first + key_size
+    revision = last_number(data, revision_tag, compared, stop) if compared != stop else 0
+    if revision < 0 or not key_size or data[stop] != _SUCCESS:
+        return None
+    size, at = number_at(data, stop + 1)
+    end, kind = at + size, data[at]
     size, start = number_at(data, at + 1)
-    end = start + size
-    reads = end < len(data) and data[end] == _FAILURE
-    before_compared, before_change, named = around(len(key), stop - compared, kind, size)
-    between = before_change + named + key
+    before_compared, named, read = before_keys(key_size, stop - compared)
+    key = data[first:compared]
+    behind_key = start + len(named) + key_size
     if (
-        first - len(before_compared) != begin
-        or not data.startswith(before_compared, begin)
-        or not data.startswith(between, stop)
-        or kind not in (PUT, DELETE)
-        or not key
-        or revision >> 63  # a negative one
+        data[begin:first] != before_compared
+        or data[start:behind_key] != named + key
+        or kind not in _KINDS
+        or not behind_key <= start + size == end <= len(data)
+        or not (data[at - 1] and data[start - 1])  # a size with more bytes than it needs
     ):
         return None
-    behind_key = stop + len(between)
-    if start != behind_key - len(key) - len(named) or end > len(data) or behind_key > end:
+    if end == len(data) or data[end] != _FAILURE:
+        return _new(Found, (key, revision, kind, start, behind_key, end, end, False))
+    behind = end + len(read) + key_size
+    if data[end:behind] != read + key:
         return None
-    behind = end
-    if reads:
-        read = before_read(len(key)) + key
-        if not data.startswith(read, end):
-            return None
-        behind += len(read)
-    return _new(Found, (key, revision, kind, start, behind_key, end, behind, reads))
-
-
-def _revision_at(data: bytes, at: int, tag: int) -> tuple[int, int]:
-    """The revision behind a key, 0 if there is none, and where that ends."""
-    return number_at(data, at + 1) if data[at] == tag else (0, at)
+    return _new(Found, (key, revision, kind, start, behind_key, end, behind, True))
 
 
 @lru_cache(4096)
-def around(key: int, number: int, kind: int, change: int) -> tuple[bytes, bytes, bytes]:
-    """What comes before the key that is compared, before the change, and, in that, before its key,
-    if they and the revision have so many bytes."""
-    key_size = varint(key)
-    compare = _MOD_OF + key_size
+def before_keys(key: int, number: int) -> tuple[bytes, bytes, bytes]:
+    """What comes right before the key where it is compared, changed and read, if it and the
+    revision have so many bytes. Nothing depends on the value, whose sizes are too many to cache."""
+    compare = _MOD_OF + varint(key)
     compare = bytes((_COMPARE,)) + varint(len(compare) + key + number) + compare
-    head = bytes((kind,)) + varint(change)
-    head = bytes((_SUCCESS,)) + varint(len(head) + change) + head
-    return compare, head, bytes((KEY,)) + key_size
-
-
-@lru_cache(4096)
-def before_read(key: int) -> bytes:
-    """What comes before the key that is read, if it is so long."""
-    read = bytes((KEY,)) + varint(key)
+    read = named = bytes((KEY,)) + varint(key)
     for outer in (_RANGE, _FAILURE):
         read = bytes((outer,)) + varint(len(read) + key) + read
-    return read
+    return compare, named, read
+
+
+def before_change(kind: int, size: int) -> bytes:
+    """What comes between the comparison and a change of so many bytes."""
+    written = varint(size)
+    return b"%c%b%c%b" % (_SUCCESS, varint(1 + len(written) + size), kind, written)

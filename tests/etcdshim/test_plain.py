@@ -113,6 +113,29 @@ def test_a_swap_is_read_as_protobuf_reads_it(message: bytes) -> None:
         assert txn == to_txn(pb.TxnRequest.FromString(message))
 
 
+@pytest.mark.parametrize("key", [b"k", b"k" * 125, b"k" * 130], ids=len)
+@pytest.mark.parametrize("value", [None, b"v", b"v" * 130], ids=["delete", "short", "long"])
+@pytest.mark.parametrize("revision", [0, 1 << 20, (1 << 63) - 1])
+def test_a_swap_with_any_byte_changed_is_read_as_protobuf_reads_it(key, value, revision):
+    for reads in (False, True):
+        request = swap(key, revision, value, reads=reads)
+        message = request.SerializeToString()
+        assert read_txn(message, read_put) == to_txn(request)
+        for at, byte in enumerate(message):
+            others = {byte ^ 1 << bit for bit in range(8)} | {0, byte + 1 & 255, byte - 1 & 255}
+            for rest in (b"", *(bytes([other]) + message[at + 1 :] for other in others)):
+                txn = read_txn(message[:at] + rest, read_put)
+                assert txn is None or txn == to_txn(pb.TxnRequest.FromString(message[:at] + rest))
+
+
+@pytest.mark.parametrize(
+    "sizes", [b"\x85\x80\x80\x80\x80\x00\x1a\x03", b"\x0a\x1a\x83\x80\x80\x80\x80\x00"]
+)
+def test_a_swap_with_a_padded_size_is_left_to_protobuf(sizes):
+    message = swap(b"k", 1, reads=False).SerializeToString()
+    assert read_txn(message.replace(b"\x05\x1a\x03", sizes), read_put) is None
+
+
 @given(_damaged(_puts), st.integers(1, 20), st.sampled_from([1, 100, 16384]))
 @settings(max_examples=300, deadline=None)
 def test_a_put_in_parts_is_the_same(message: bytes, first: int, size: int) -> None:

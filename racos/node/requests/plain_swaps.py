@@ -10,13 +10,7 @@ from functools import lru_cache
 from typing import Final
 
 from racos.mvcc.command import CodedValue, Swaps, Value
-from racos.mvcc.swap_bytes import (
-    DELETE,
-    PUT,
-    around,
-    before_read,
-    find,
-)
+from racos.mvcc.swap_bytes import DELETE, PUT, before_change, before_keys, find
 from racos.mvcc.swaps import Swap
 from racos.node.requests.plain_puts import CODED, VALUE, describe, described
 from racos.varint import last_number, number_at, varint
@@ -55,13 +49,13 @@ def _heads(
     key: int, number: int, tag: int, value: int, end: int, reads: bool
 ) -> tuple[bytes, bytes, bytes, bytes]:
     """What comes before the key each time, and before the value, for such lengths."""
-    before_value = bytes((tag,)) + varint(value) if tag else b""
-    change = 1 + len(varint(key)) + key + len(before_value) + value + end
-    compared, changed, named = around(key, number, PUT if tag else DELETE, change)
-    read = before_read(key) if reads else b""
+    compared, named, read = before_keys(key, number)
+    before_value = b"%c%b" % (tag, varint(value)) if tag else b""
+    change = len(named) + key + len(before_value) + value + end
+    changed = before_change(PUT if tag else DELETE, change)
     size = len(compared) + key + number + len(changed) + change + (len(read) + key) * reads
-    head = bytes((_TXN,)) + varint(size)
-    head = bytes((_FIRST,)) + varint(len(head) + size) + head
+    written = varint(size)
+    head = b"%c%b%c%b" % (_FIRST, varint(1 + len(written) + size), _TXN, written)
     return head + compared, changed + named, before_value, read
 
 
@@ -78,16 +72,18 @@ def decode(
             if batch[command] != _TXN or at + size != stop:
                 break
             found = find(batch, at, _REVISION)
-            if found is None or found.end != stop:
+            if found is None:
+                break
+            key, revision, kind, _, tag, change_end, swap_end, reads = found
+            if swap_end != stop:
                 break
             value: Value | None = None
             lease = 0
-            if found.kind == PUT:
-                tag = found.behind_key
+            if kind == PUT:
                 size, at = number_at(batch, tag + 1)
                 end = at + size
-                if end != found.stop:
-                    lease = last_number(batch, _LEASE, end, found.stop)
+                if end != change_end:
+                    lease = last_number(batch, _LEASE, end, change_end)
                 if not size or lease < 0:
                     break
                 if batch[tag] == VALUE:
@@ -97,9 +93,9 @@ def decode(
                     coded += 1
                 else:
                     break
-            elif found.behind_key != found.stop:
+            elif tag != change_end:
                 break
-            swaps.append((found.key, found.revision, value, lease, found.reads))
+            swaps.append((key, revision, value, lease, reads))
             begin = stop
     except IndexError:
         pass  # protobuf shall say what is wrong
