@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import random
+import resource
 import threading
 from collections.abc import Sequence
 from pathlib import Path
@@ -69,6 +70,18 @@ def test_batches_of_all_sizes_one_after_the_other(tmp_path: Path, seed: int) -> 
         assert file.read(0, len(wanted)) == wanted
     file.close()
     assert (tmp_path / "a").read_bytes() == wanted
+
+
+def test_a_small_write_behind_a_large_one_reads_nothing_from_the_disk(tmp_path):
+    file, _ = opened(tmp_path / "a")
+    content = random.Random(1).randbytes(LARGE - 1000)
+    file.write_sync([content, bytes(1000)], 0)  # whole blocks, as the log writes them
+    before = resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
+    file.write_sync([b"next"], len(content))
+    read = resource.getrusage(resource.RUSAGE_THREAD).ru_inblock - before
+    file.close()
+    assert (tmp_path / "a").read_bytes() == content + b"next" + bytes(996)
+    assert read == 0
 
 
 def test_what_was_read_before_is_not_what_is_read_afterwards(tmp_path: Path) -> None:
