@@ -12,7 +12,10 @@ from operator import add
 
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import (
+    CODED,
+    CODED_DIGEST,
     FINAL_NUMBER,
+    KIND_AT,
     encode_record,
     pasts_of,
     record_fields,
@@ -33,6 +36,7 @@ class Burial:
         "_number",
         "_records",
         "_revision",
+        "digests",
         "entries",
         "live",
         "past",
@@ -48,6 +52,7 @@ class Burial:
         self._number = number
         self._done = 0
         self.entries: dict[bytes, bytes | None] = {}
+        self.digests: list[bytes] = []  # of the coded values that the keys had
         # Hashes, added up: of these versions, which were live, and of all that is past now.
         self.live = self.past = 0
         self.size_bytes = 0  # of these versions
@@ -73,6 +78,7 @@ class Burial:
         grave = encode_record(KeyValue(b"", 0, revision, 0, b"", 0))
         self.entries.update(zip(map(add, pasts, own), records, strict=True))
         self.entries.update(zip(map(add, pasts, graves), repeat(grave), strict=False))
+        self.digests += [each[CODED_DIGEST] for each in records if each[KIND_AT] == CODED]
         live = hash_all(names, records)
         self.live += live
         self.past += live + hash_all(names, repeat(grave))

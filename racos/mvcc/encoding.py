@@ -44,6 +44,7 @@ version_age: Final = _AGE.pack  # (revision, number): what follows `past_of` in 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _RECORD = Struct("<qqqqB")  # create, mod, version, lease, kind of value
 RECORD_BYTES: Final = _RECORD.size
+KIND_AT: Final = RECORD_BYTES - 1
 INLINE: Final = 0  # the kind of a value that is in the record
 CODED: Final = 1  # `encode_coded` follows the head
 # (create, mod, version, lease, kind): what a record begins with. An inline value follows at once.

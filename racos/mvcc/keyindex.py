@@ -11,9 +11,9 @@ compaction takes its time (`compaction`); what is returned here never depends on
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import groupby, islice, repeat
+from itertools import filterfalse, groupby, islice, repeat
 from operator import itemgetter
 from typing import TypeAlias
 
@@ -124,16 +124,21 @@ class KeyIndex:
         self.sums.live += version_hash(kv.key, self._records.put(kv))
 
     def put_all(
-        self, puts: Puts, revisions: Sequence[int], leases: Sequence[int]
+        self,
+        puts: Puts,
+        revisions: Sequence[int],
+        leases: Sequence[int],
+        new: Container[bytes] = (),
     ) -> tuple[list[Written], list[Moved]]:
-        """Carry out puts, each by a revision of its own; these ascend.
+        """Carry out puts, each by a revision of its own; these ascend. The shelf is not asked for
+        keys that are known to be `new`, that is, not live.
 
         Also returns which keys have another lease than before. This is the hot path: for
         each put hardly anything is called, and nothing made but what is kept. So what `past_key`
         and `version_hash` do is written out.
         """
         keys, values = puts
-        present = self._records.to_write(keys)
+        present = self._records.to_write(list(filterfalse(new.__contains__, keys)) if new else keys)
         entries: dict[bytes, bytes | None] = {}
         done: list[Written] = []
         born: list[bytes] = []
@@ -317,6 +322,8 @@ class KeyIndex:
         self._records.written_bytes += burial.size_bytes
         self.sums.live -= burial.live
         self.sums.past += burial.past
+        if burial.digests:
+            self.outdated(burial.digests)
 
     def number_at(self, revision: int) -> int:
         """Of the next change, if it belongs to `revision`."""

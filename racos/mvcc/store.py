@@ -227,6 +227,7 @@ class Store:
             return outcomes if want_results else []
         results: list[TxnResult | StoreError] = []
         writes: list[_Write] = []  # whose turn has come, and which will succeed
+        new: set[bytes] = set()  # of their keys, those that were not live
         touched: set[bytes] = set()  # keys changed since their revisions were looked up
         known = self._index.revisions(swaps.keys)
         for swap, current in zip(zip(*swaps, strict=True), known, strict=True):
@@ -235,16 +236,18 @@ class Store:
             has_effect = value is not None or current  # else there is nothing to delete
             if succeeds and has_effect and (not lease or lease in self.leases):
                 writes.append((key, value, lease))
+                if not current:
+                    new.add(key)
             else:
-                results += self._write_swapped(writes, want_results)
+                results += self._write_swapped(writes, new, want_results)
                 writes = []
                 results.append(self._try(txn_of(*swap)))
             touched.add(key)
-        results += self._write_swapped(writes, want_results)
+        results += self._write_swapped(writes, new, want_results)
         return results if want_results else []
 
     def _write_swapped(
-        self, writes: Sequence[_Write], want_results: bool
+        self, writes: Sequence[_Write], new: set[bytes], want_results: bool
     ) -> list[TxnResult | StoreError]:
         """Put, or delete, keys that differ, each by a revision of its own."""
         if not writes:
@@ -256,7 +259,7 @@ class Store:
         moved: list[Moved] = []
         if puts:
             keys, values, leases, numbers = zip(*puts, strict=True)
-            written, moved = self._index.put_all(_new(Puts, (keys, values)), numbers, leases)
+            written, moved = self._index.put_all(_new(Puts, (keys, values)), numbers, leases, new)
             done.update(zip(numbers, written, strict=True))
         if deletes:
             keys, numbers = zip(*deletes, strict=True)

@@ -30,9 +30,9 @@ from racos.mvcc.command import (
     Value,
 )
 from racos.mvcc.errors import SpaceExceeded, StoreError
-from racos.mvcc.shelf import KEYS_END
+from racos.mvcc.shelf import KEYS_END, MemoryShelf
 from racos.mvcc.store import Store
-from racos.mvcc.swaps import txns_of
+from racos.mvcc.swaps import joined, txns_of
 
 EVERYTHING = Range(b"\0", b"\0")
 KEYS = [b"%d" % number for number in range(30)] + [b"\0", b"1\0", b"1\0\1", b"1\0\xff"]
@@ -137,6 +137,25 @@ def test_many_at_a_time_leave_what_transactions_of_one_leave(seed: int, cache_by
     assert many.range(EVERYTHING) == single.range(EVERYTHING)
     assert (many.puts, many.deletes) == (single.puts, single.deletes)
     assert many.txns == single.txns - plain
+
+
+@pytest.mark.parametrize("count", [1, 5])
+def test_the_shelf_is_asked_once_for_a_key_that_a_swap_creates(count):
+    asked = []
+
+    class Asked(MemoryShelf):
+        def get(self, key):
+            asked.append(key)
+            return super().get(key)
+
+        def many(self, keys):
+            return [self.get(key) for key in keys]
+
+    store = Store(Asked())
+    asked.clear()
+    store.swap_all(joined((key, 0, b"v", 0, True) for key in KEYS[:count]), want_results=False)
+    assert len(asked) == count
+    assert store.range(EVERYTHING).count == count
 
 
 def test_what_an_alarm_forbids_is_refused_as_a_whole() -> None:

@@ -15,6 +15,8 @@ from racos.mvcc.command import (
     CompareResult,
     CompareTarget,
     DeleteRange,
+    LeaseGrant,
+    LeaseRevoke,
     Put,
     Range,
     Txn,
@@ -338,6 +340,20 @@ def test_keys_that_come_and_go_push_no_other_value_out(guarded):
         put = cluster.do(0, Put(key, bytes([number]) * len(DATA)))
         unchanged = Compare(CompareResult.EQUAL, CompareTarget.MOD, key, put.revision)
         cluster.do(0, Txn((unchanged,), (DeleteRange(key),), ()) if guarded else DeleteRange(key))
+    assert cache.get(digest(DATA)) == DATA
+
+
+@pytest.mark.parametrize("by_lease", [False, True], ids=["range", "lease"])
+def test_keys_that_go_together_push_no_other_value_out(by_lease):
+    cluster = Cluster(3, 1, 2)
+    cache = cluster.driver(0).values.cache = ValueCache(20 * len(DATA))
+    cluster.do(0, Put(b"quiet", DATA))
+    for lease in range(5, 55, 5):
+        cluster.do(0, LeaseGrant(lease, 60))
+        for number in range(lease, lease + 5):
+            cluster.do(0, Put(b"job %d" % number, bytes([number]) * len(DATA), lease))
+        cluster.do(0, LeaseRevoke(lease) if by_lease else DeleteRange(b"job", b"joc"))
+        cluster.run(0.05)
     assert cache.get(digest(DATA)) == DATA
 
 
