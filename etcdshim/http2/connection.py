@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from struct import Struct
 from typing import Any, Final, NamedTuple, Protocol
 
 from etcdshim.http2 import frames
@@ -66,6 +67,11 @@ _HEADER_BLOCK_MAX: Final = 2 * LIST_SIZE_MAX
 # handed on as it comes: no frame is ever gathered whole for its size.
 _DATA_FRAME_MAX: Final = 2 << 20
 _LAST_WORDS_SECONDS: Final = 0.05  # for handlers that are cancelled to end their streams
+# A frame's header: the first byte of its length and the others, kind and flags as one number, and
+# its stream, which is negative with the reserved bit.
+_unpack_short: Final = Struct(">BHHi").unpack_from
+_WHOLE_HEAD: Final = HEADERS << 8 | END_HEADERS
+_WHOLE_BODY: Final = DATA << 8 | END_STREAM
 
 
 class Running(Protocol):
@@ -247,7 +253,7 @@ class Connection(asyncio.Protocol):
                 if not is_large:
                     break
                 return start + self._more_data(data[start:], stream, flags, end - start)
-            # A unary request of DATA frames without padding: nearly all there is.
+            # A unary request of DATA frames without padding.
             request = requests.get(stream) if kind == DATA and flags <= END_STREAM else None
             if request is not None:
                 self._received += end - start
@@ -259,11 +265,52 @@ class Connection(asyncio.Protocol):
                 else:
                     self._gather(stream, request, data[start:end], ends=bool(flags))
             elif kind == HEADERS and flags == END_HEADERS:
-                self._headers(stream, flags, data[start:end])
+                after = self._read_calls(data, position)
+                if after > position:
+                    end = after
+                else:
+                    self._headers(stream, flags, data[start:end])
             else:
                 self._handle(kind, flags, stream, data[start:end])
             position = end
         return position
+
+    def _read_calls(self, data: bytes, position: int) -> int:
+        """Begin the unary calls that lie there whole, one after the other, each a head that is
+        known and one short DATA frame; the position after them. Nearly all come like that."""
+        heads, begin, running = self._heads, self._serving.calls.begin, self._running
+        known, length = heads.get, len(data)
+        last = length - FRAME_HEADER_SIZE
+        for _ in range(self._streams_left()):
+            if position > last:
+                break
+            is_long, size, sort, stream = _unpack_short(data, position)
+            block = position + FRAME_HEADER_SIZE
+            between = block + size
+            if sort != _WHOLE_HEAD or is_long or between > last:
+                break
+            is_long, size, sort, same = _unpack_short(data, between)
+            start = between + FRAME_HEADER_SIZE
+            end = start + size
+            if sort != _WHOLE_BODY or is_long or same != stream or end > length:
+                break
+            head = known(data[block:between]) or heads.timed(data[block:between])
+            if head is None or head.route is None or stream <= self._last_stream or not stream & 1:
+                break
+            self._last_stream = stream
+            self._received += size
+            call = begin(head, [data[start:end]], self, stream)
+            if call is not None:
+                running[stream] = call
+            position = end
+        return position
+
+    def _streams_left(self) -> int:
+        """How many more the client may open."""
+        if self._draining:
+            return 0
+        open_now = len(self._requests) + len(self._running) + len(self._streams)
+        return self._serving.streams_max - open_now
 
     def _handle(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
         """Every frame but those of a plain unary request."""
@@ -322,8 +369,7 @@ class Connection(asyncio.Protocol):
             if self._heads.is_crowded and not self._wants_literals:
                 self._wants_literals = True
                 self.out.send(frames.settings({HEADER_TABLE_SIZE: 0}))
-        open_now = len(self._requests) + len(self._running) + len(self._streams)
-        if self._draining or open_now >= self._serving.streams_max:
+        if self._streams_left() <= 0:
             self.out.send(reset(stream, REFUSED_STREAM))
         elif head.route is None:
             self._streams[stream] = HttpStream(self, stream, head, self._serving.window)

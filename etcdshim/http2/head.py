@@ -56,12 +56,6 @@ class Head:
         self.timeout = self.headers.pop(_TIMEOUT, None)
         self.route: Any = None
 
-    def with_timeout(self, timeout: bytes) -> Head:
-        """The head of the same unary call with another timeout."""
-        head = _new(Head)
-        head.headers, head.route, head.timeout = self.headers, self.route, timeout
-        return head
-
     def scope(self, client: Any, server: Any, scheme: str = "http") -> dict[str, Any]:
         """The ASGI scope of a request with this head. `scheme` is the connection's: what clients
         say of it proves nothing."""
@@ -111,12 +105,10 @@ class Heads:
 
     def decode(self, block: bytes) -> Head:
         """The head a block means. Raises Malformed, or ProtocolError for a damaged block."""
+        head = self.timed(block)
+        if head is not None:
+            return head
         parts = _cut_timeout(block)
-        if parts is not None:
-            before, timeout, after = parts
-            head = self._timed.get((before, after))
-            if head is not None and head.route is not None:
-                return head.with_timeout(timeout)
         fields = self._decoder.decode(block)
         changed = self._decoder.changed
         if changed or len(self._known) + len(self._timed) >= _BLOCKS_MAX:
@@ -128,10 +120,25 @@ class Heads:
                 self._crowding = head.headers
         elif parts is None:
             self._known[block] = head
-        elif (before, after) not in self._timed:
-            self._timed[before, after] = None
-        elif self._are_fields(before):
-            self._timed[before, after] = head
+        else:
+            before, _, after = parts
+            if (before, after) not in self._timed:
+                self._timed[before, after] = None
+            elif self._are_fields(before):
+                self._timed[before, after] = head
+        return head
+
+    def timed(self, block: bytes) -> Head | None:
+        """The head of a unary call that is known but for its timeout. Nothing changes by that."""
+        parts = _cut_timeout(block) if self._timed else None
+        if parts is None:
+            return None
+        before, timeout, after = parts
+        known = self._timed.get((before, after))
+        if known is None or known.route is None:
+            return None
+        head = _new(Head)
+        head.headers, head.route, head.timeout = known.headers, known.route, timeout
         return head
 
     def skip(self, block: bytes) -> None:
