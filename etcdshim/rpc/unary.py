@@ -94,15 +94,16 @@ class UnaryCall(Call):
             if not calls.is_one_message(body):
                 message = calls.unusual_message(body, self._headers)
             else:
-                message = self.message = body[0][PREFIX_BYTES:]
+                self.message = body[0][PREFIX_BYTES:]
                 if len(body) > 1:
                     self.rest = body[1:]
-                if route.plain is not None and route.plain(self):
+                plain = route.plain
+                if plain is not None and (plain(self) or (self._join() and plain(self))):
                     if not self._is_over:
                         calls.overseer.enter(self)
                     return not self._is_over
-                if self.rest:
-                    message = b"".join((message, *self.rest))
+                self._join()
+                message = self.message
         except Exception as failure:  # a supervisor, as that of the handler
             self._is_over = True
             self._refuse(status_of(self, failure))
@@ -111,6 +112,13 @@ class UnaryCall(Call):
         if not self._step():
             return False
         calls.overseer.enter(self)
+        return True
+
+    def _join(self) -> bool:
+        """Make one message of its parts; whether there were several."""
+        if not self.rest:
+            return False
+        self.message, self.rest = b"".join((self.message, *self.rest)), ()
         return True
 
     # What the backend calls.

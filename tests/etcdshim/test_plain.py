@@ -283,6 +283,21 @@ async def test_what_an_api_server_writes_is_plain() -> None:
     assert answers[5].responses[0].response_delete_range.deleted == 1
 
 
+async def test_swaps_and_puts_with_a_lease_are_plain_in_several_frames_too() -> None:
+    value = bytes(range(256)) * 160
+    requests: list[Any] = [
+        (swap(b"a", 0, value), {}),
+        (pb.RangeRequest(key=b"a"), {}),
+        (pb.PutRequest(key=b"a", value=value[::-1], lease=LEASE), {}),
+        (pb.RangeRequest(key=b"a"), {}),
+    ]
+    found, taken = await _serve(requests, plain=True)
+    assert taken == len(requests)
+    assert found == (await _serve(requests, plain=False))[0]
+    kvs = [pb.RangeResponse.FromString(cast(bytes, found[n])[5:]).kvs[0] for n in (1, 3)]
+    assert [(kv.value, kv.lease) for kv in kvs] == [(value, 0), (value[::-1], LEASE)]
+
+
 @pytest.mark.parametrize(
     ("limits", "refusal"),
     [
