@@ -133,6 +133,7 @@ class Node:
         self._timer: asyncio.TimerHandle | None = None
         self._quiet_ticks = 0
         self._rests = False
+        self._room_bytes = 0.0  # as `has_room` has found it; only a turn or time changes that
         self._lock = DirectoryLock(config.data_dir)
         self._data = DataDir(config, identity, disk)
         self._tell_name_at = 0.0
@@ -273,14 +274,19 @@ class Node:
 
     def has_room(self, cost: int) -> bool:
         """Whether so many bytes more fit, and nobody else is out of space."""
-        return not self.driver.store.alarms.no_space and self.fits(cost)
+        if cost >= self._room_bytes:
+            self._room_bytes = 0 if self.driver.store.alarms.no_space else self._free_bytes()
+        return cost < self._room_bytes
 
     def fits(self, cost: int) -> bool:
         """Whether quota and disk allow so many bytes more."""
+        return cost < self._free_bytes()
+
+    def _free_bytes(self) -> float:
         if self._data.room.is_short:
-            return False
+            return 0
         quota = self.config.quota_backend_bytes
-        return not quota or self._used_bytes() + cost < quota
+        return quota - self._used_bytes() if quota else inf
 
     def _used_bytes(self) -> int:
         """What this replica's disk must hold for what can still be read: what the index names in
@@ -466,6 +472,7 @@ class Node:
             elif self.driver.succession.is_over and not self.driver.flushing:
                 self._begin_generation()
             self._follow_members()
+            self._room_bytes = 0
         except Exception as error:  # the state may be half changed: stop rather than go on wrong
             self._fail(error)
 
