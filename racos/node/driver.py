@@ -692,7 +692,7 @@ class Driver:
             or not self.recoder.is_done
             or bool(self.healer.queue)
             or self.keeper.active
-            or self.proof.rereading.active
+            or self.proof.rereading.is_hurried
             or store.dropped_revision < store.compact_revision
             or self.leases.clock.is_due(now)
         )
@@ -721,6 +721,7 @@ class Driver:
             or self.batcher.has_work
             or self.applier.waiting
             or self.values.active
+            or self.proof.rereading.active
             or self._has_parts(self._ticked_at)
         )
 

@@ -9,7 +9,9 @@ from typing import Any, cast
 
 from racos.core.messages import Beat, Pay, Payload, State
 from racos.mvcc.command import Compact, LeaseGrant, Put, Txn
-from racos.node.driver import TICK_SECONDS, TICK_SECONDS_MAX
+from racos.mvcc.sums import Reading
+from racos.node.driver import LOOK_SECONDS, TICK_SECONDS, TICK_SECONDS_MAX
+from racos.node.integrity.index_check import LATER_ENTRIES, LATER_SECONDS
 from racos.node.log.checkpoint import COMPACT_VERSIONS
 from racos.node.peers.wire import FragmentRequest
 from racos.node.ports import WAKE_SECONDS_MIN
@@ -163,3 +165,30 @@ def test_of_the_answers_for_a_read_only_the_one_that_makes_a_majority_is_worth_a
             driver.turn()
     assert worth == [False, True, False, False]
     assert read.done()
+
+
+def test_a_busy_node_rereads_its_index_as_fast_but_in_fewer_pieces(monkeypatch) -> None:
+    cluster = Cluster(1, 0, 1)
+    for part in range(4):
+        cluster.do(0, Txn(success=tuple(Put(b"%d/%d" % (part, i), b"v") for i in range(800))))
+    seconds = 3200 / LATER_ENTRIES * LATER_SECONDS
+    rereading = cluster.driver(0).proof.rereading
+    cluster.run(5.0, lambda: rereading.passes and rereading.active)
+    passes, pieces, step = rereading.passes, [], Reading.step
+    monkeypatch.setattr(Reading, "step", lambda *args: pieces.append(args[2]) or step(*args))
+    assert not cluster.driver(0).rests
+    be_busy(cluster, cluster.now + 0.92 * seconds)
+    assert rereading.passes == passes
+    be_busy(cluster, cluster.now + 0.28 * seconds)
+    assert rereading.passes == passes + 1
+    assert len(pieces) <= seconds / LOOK_SECONDS + 2
+
+
+def test_a_node_that_was_paused_does_not_reread_all_of_its_index_at_once() -> None:
+    cluster = Cluster(1, 0, 1)
+    cluster.do(0, Txn(success=tuple(Put(b"%d" % i, b"v") for i in range(1000))))
+    rereading = cluster.driver(0).proof.rereading
+    cluster.run(5.0, lambda: rereading.passes and rereading.active)
+    cluster.now += 60
+    cluster.driver(0).turn()
+    assert rereading.active

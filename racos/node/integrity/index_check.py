@@ -11,20 +11,31 @@ from racos.mvcc.shelf import Shelf, Snapshot
 from racos.mvcc.sums import Reading
 
 FIRST_ENTRIES = 1024  # per tick, in the first pass
-LATER_ENTRIES = 64
+LATER_ENTRIES = 64  # for each `LATER_SECONDS` since the last tick, and at least
+LATER_SECONDS = 0.02
+_LATER_ENTRIES_MAX = 6 * LATER_ENTRIES  # a busy node comes here five times less often
 PAUSE = 20.0  # times as long as a pass took is the pause behind it, at least
 
 
 class Rereading:
     """One per driver. `every`: seconds between two passes at least; 0: only the first one."""
 
-    __slots__ = ("_begun_at", "_due_at", "_every", "_reading", "_shelf", "_snapshot", "passes")
+    __slots__ = (
+        "_begun_at",
+        "_due_at",
+        "_every",
+        "_read_at",
+        "_reading",
+        "_shelf",
+        "_snapshot",
+        "passes",
+    )
 
     def __init__(self, shelf: Shelf, every: float, now: float) -> None:
         self._shelf = shelf
         self._every = every
         self._due_at: float | None = now  # None: never again
-        self._begun_at = now
+        self._begun_at = self._read_at = now
         self._reading = Reading()
         self._snapshot: Snapshot | None = None
         self.passes = 0  # ended since the start
@@ -34,15 +45,23 @@ class Rereading:
         """Whether a pass is under way."""
         return self._snapshot is not None
 
+    @property
+    def is_hurried(self) -> bool:
+        """Whether that is the first one. Others go as fast if `tick` is called less often."""
+        return self.active and not self.passes
+
     def tick(self, now: float) -> bool:
         """Read some more; False if that has shown that the index is not what it was."""
         if self._snapshot is None:
             if self._due_at is None or now < self._due_at:
                 return True
-            self._begun_at = now
+            self._begun_at = self._read_at = now
             self._reading = Reading()
             self._snapshot = self._shelf.snapshot()
-        if not self._reading.step(self._snapshot, LATER_ENTRIES if self.passes else FIRST_ENTRIES):
+        owed = round((now - self._read_at) / LATER_SECONDS * LATER_ENTRIES)
+        later = min(max(owed, LATER_ENTRIES), _LATER_ENTRIES_MAX)
+        self._read_at = now
+        if not self._reading.step(self._snapshot, later if self.passes else FIRST_ENTRIES):
             return True
         self.close()
         self.passes += 1
