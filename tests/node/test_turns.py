@@ -190,5 +190,5 @@ def test_a_node_that_was_paused_does_not_reread_all_of_its_index_at_once() -> No
     rereading = cluster.driver(0).proof.rereading
     cluster.run(5.0, lambda: rereading.passes and rereading.active)
     cluster.now += 60
-    cluster.driver(0).turn()
+    cluster.run(4 * TICK_SECONDS)
     assert rereading.active
