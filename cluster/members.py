@@ -75,11 +75,18 @@ def replace(cluster: LocalCluster, name: str) -> Path:
 
 
 def _leave(stub: Any, pb: Any, url: str) -> None:
-    """Remove the member that is reached there; if this was interrupted before, there is none."""
+    """Remove the member that is reached there. If that was asked for before, it may have left by
+    now, or leave between the two calls."""
+    import grpc
+
     listed = stub.MemberList(pb.MemberListRequest(), timeout=CALL_SECONDS)
     for member in listed.members:
         if url in member.peerURLs:
-            stub.MemberRemove(pb.MemberRemoveRequest(ID=member.ID), timeout=CALL_SECONDS)
+            try:
+                stub.MemberRemove(pb.MemberRemoveRequest(ID=member.ID), timeout=CALL_SECONDS)
+            except grpc.RpcError as error:
+                if cast("grpc.Call", error).code() is not grpc.StatusCode.NOT_FOUND:
+                    raise
 
 
 def serving(cluster: LocalCluster, but: str = "") -> str:

@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterator, Sequence
 
 import pytest
 
-from cluster.members import add, remove
+from cluster.members import add, remove, replace
 from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2_grpc
 from tests.robustness.conftest import assert_healthy
 from tests.robustness.history import Operation, Outcome
 from tests.robustness.load import PATIENCE, Load, Mix
@@ -78,6 +79,33 @@ async def test_values_survive_dead_members_after_each_change(one: LocalCluster) 
     await changed(lambda: [remove(one, name, PATIENCE) for name in ("n5", "n4")], ["n2"], "5 to 3")
     assert one.figure("n1", "racos_voters") == 3
     assert_all_acknowledged(operations)
+
+
+def test_a_member_that_leaves_after_it_was_listed_has_left(
+    three: LocalCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As one does that was asked to leave before, and was needed until just now."""
+    removed = []
+
+    class Late(rpc_pb2_grpc.ClusterStub):
+        def __init__(self, channel):
+            super().__init__(channel)
+            once = self.MemberRemove
+
+            def twice(request, timeout):
+                once(request, timeout=timeout)
+                removed.append(request.ID)
+                return once(request, timeout=timeout)
+
+            self.MemberRemove = twice
+
+    monkeypatch.setattr(rpc_pb2_grpc, "ClusterStub", Late)
+    three.kill("n3")
+    replace(three, "n3")
+    three.wait_ready(PATIENCE)
+    remove(three, "n3", PATIENCE)
+    assert len(set(removed)) == 2
+    assert list(three.names) == ["n1", "n2"]
 
 
 def assert_all_acknowledged(operations: Sequence[Operation]) -> None:
