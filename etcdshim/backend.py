@@ -23,6 +23,8 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
+    KeyValue,
+    Put,
     Range,
     RangeResult,
     Result,
@@ -44,6 +46,7 @@ __all__ = [
     "TooManyRequests",
     "Unavailable",
     "Waiting",
+    "WaitingTogether",
 ]
 
 
@@ -76,6 +79,18 @@ class Waiting(Protocol):
     def set_result(self, result: Any, /) -> None: ...
 
     def set_exception(self, error: Exception, /) -> None: ...
+
+
+class WaitingTogether(Waiting, Protocol):
+    """Several who wait as one. Of puts, the result is that of the first: the others have the
+    revisions that follow."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether all of them wait, and nobody has asked for them `apart`."""
+
+    def apart(self) -> Sequence[Waiting]:
+        """Each by itself, in their order."""
 
 
 class Backend(Protocol):
@@ -111,11 +126,17 @@ class Backend(Protocol):
     def submit(self, command: Command, waiting: Waiting) -> None:
         """As `propose`, for whoever needs no future."""
 
+    def submit_all(self, puts: list[Put], waiting: WaitingTogether) -> None:
+        """As `submit`, of puts that are a key and a value each, and nothing else."""
+
     def barrier(self) -> asyncio.Future[None]:
         """Resolves when every write acknowledged anywhere before this call is applied here."""
 
     def read(self, waiting: Waiting) -> None:
         """As `barrier`, for whoever needs no future."""
+
+    def read_all(self, count: int, waiting: Waiting) -> None:
+        """As `read`, for so many that wait as one."""
 
     def keep_alive(self, id_: int) -> asyncio.Future[int]:
         """Renew a lease; resolves with its TTL in seconds, 0 if there is no such lease (or it is
@@ -132,6 +153,9 @@ class Backend(Protocol):
 
     def range(self, request: Range) -> RangeResult:
         """Local read at once. Raises Compacted or FutureRevision."""
+
+    def present(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+        """As `range`, of each key at `revision`; None for those that are not there."""
 
     def is_long(self, request: Range) -> bool:
         """Whether `range` would hold up others, and `range_in_steps` is to be used."""

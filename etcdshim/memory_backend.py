@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from etcdshim.backend import BackendStatus, MemberInfo, ServerStopped, Waiting
+from etcdshim.backend import BackendStatus, MemberInfo, ServerStopped, Waiting, WaitingTogether
 from racos.mvcc.auth.guard import Gate
 from racos.mvcc.command import (
     Alarm,
@@ -22,6 +22,7 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
+    KeyValue,
     LeaseExpire,
     LeaseRenew,
     LeaseRenewResult,
@@ -117,6 +118,13 @@ class MemoryBackend:
     def submit(self, command: Command, waiting: Waiting) -> None:
         self.propose(command).add_done_callback(partial(_pass_on, waiting))
 
+    def submit_all(self, puts: list[Put], waiting: WaitingTogether) -> None:
+        for put, each in zip(puts, waiting.apart(), strict=True):
+            self.submit(put, each)
+
+    def read_all(self, count: int, waiting: Waiting) -> None:  # noqa: ARG002
+        self.read(waiting)
+
     def read(self, waiting: Waiting) -> None:
         self.barrier().add_done_callback(partial(_pass_on, waiting))
 
@@ -171,6 +179,9 @@ class MemoryBackend:
 
     def range(self, request: Range) -> RangeResult:
         return self._store.range(request)
+
+    def present(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+        return self._store.present(keys)
 
     def is_long(self, request: Range) -> bool:
         return self._store.is_long(request)

@@ -22,7 +22,7 @@ from etcdshim.accounts.passwords import Passwords
 from etcdshim.api.maintenance import STORAGE_VERSION, VERSION
 from etcdshim.api.services import Services
 from etcdshim.auto_compaction import compact_by, schedule_of
-from etcdshim.backend import BackendStatus, MemberInfo, Waiting
+from etcdshim.backend import BackendStatus, MemberInfo, Waiting, WaitingTogether
 from etcdshim.console.app import Console
 from etcdshim.console.places import Places
 from etcdshim.gateway.app import Gateway
@@ -47,6 +47,8 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
+    KeyValue,
+    Put,
     Range,
     RangeResult,
     Result,
@@ -95,9 +97,12 @@ class NodeBackend:
         # Straight through: these are on every request's way.
         self.propose: Callable[[Command], asyncio.Future[Result]] = node.propose
         self.submit: Callable[[Command, Waiting], None] = node.submit
+        self.submit_all: Callable[[list[Put], WaitingTogether], None] = node.submit_all
         self.barrier: Callable[[], asyncio.Future[None]] = node.barrier
         self.read: Callable[[Waiting], None] = node.read
         self.range: Callable[[Range], RangeResult] = node.range
+        self.read_all: Callable[[int, Waiting], None] = node.read_all
+        self.present: Callable[[Sequence[bytes]], Sequence[KeyValue | None]] = node.present
         self.is_long: Callable[[Range], bool] = node.is_long
         self.range_in_steps: Callable[[Range], Steps[RangeResult]] = node.range_in_steps
         self.keep_alive: Callable[[int], asyncio.Future[int]] = node.keep_alive

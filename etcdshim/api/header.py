@@ -8,6 +8,7 @@ from etcdshim.backend import Backend
 from etcdshim.errors import Refusal
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call
+from etcdshim.rpc.wire import frame_head
 from racos.varint import varint
 
 _HEADER_TAG: Final = b"\x0a"  # the field of every response that holds its header
@@ -42,6 +43,19 @@ class Headers:
         if high != self._high or term != self._term:
             self._renew(high, term)
         return self._before + _LOW_BITS[revision & 0x7F | (0x80 if high else 0)] + self._after
+
+    def framed(self, first: int, count: int) -> list[bytes]:
+        """Responses that are a header and nothing else, for so many revisions from `first` on."""
+        found: list[bytes] = []
+        revision, end = first, first + count
+        while revision < end:
+            prefix = frame_head(len(self.encoded(revision)))
+            before, after = prefix + self._before, self._after
+            low = revision & 0x7F | (0x80 if self._high else 0)
+            alike = min(end, (revision | 0x7F) + 1) - revision
+            found += [before + bits + after for bits in _LOW_BITS[low : low + alike]]
+            revision += alike
+        return found
 
     def now(self) -> bytes:
         """The same at the store's current revision."""

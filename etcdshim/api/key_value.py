@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from racos.mvcc.command import CodedValue, KeyValue
 from racos.varint import SHORT, varint
 
-_SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
+SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
 
 
 def bytes_of(kv: KeyValue, loaded: Mapping[CodedValue, bytes]) -> bytes:
@@ -37,31 +37,41 @@ def field(tag: bytes, kv: KeyValue, value: bytes) -> tuple[bytes, ...]:
     return tag + varint(len(before) + len(value) + len(after)), before, value, after
 
 
-def fields(tag: bytes, kvs: Iterable[KeyValue], loaded: Mapping[CodedValue, bytes]) -> bytes:
-    """As `field`, of each live key of a list, joined. Most are short, and need hardly a call."""
+def fields(tag: bytes, kvs: Sequence[KeyValue], loaded: Mapping[CodedValue, bytes]) -> bytes:
+    """As `field`, of each live key of a list, joined."""
     parts: list[bytes] = []
+    for kv, message in zip(kvs, messages(kvs, loaded.__getitem__), strict=True):
+        if message is None:
+            parts += field(tag, kv, bytes_of(kv, loaded))
+        else:
+            parts += (tag, SHORT[len(message)], message)
+    return b"".join(parts)
+
+
+def messages(
+    kvs: Iterable[KeyValue], load: Callable[[CodedValue], bytes | None]
+) -> list[bytes | None]:
+    """Live keys as messages. Most are short, and need hardly a call; None for the others, and for
+    those of whose value `load` gives none."""
+    found: list[bytes | None] = []
     last_lease, after = 0, b""
-    for kv in kvs:
-        key, create_revision, mod_revision, version, value, lease = kv
-        if not isinstance(value, bytes):
-            value = loaded[value]
-        key_size, size = len(key), len(value)
-        if key_size + size > _SHORT_BYTES_MAX:
-            parts += field(tag, kv, value)
+    for key, create_revision, mod_revision, version, stored, lease in kvs:
+        value = stored if isinstance(stored, bytes) else load(stored)
+        if value is None or (size := len(value)) + (key_size := len(key)) > SHORT_BYTES_MAX:
+            found.append(None)
             continue
         if lease != last_lease:
             last_lease, after = lease, _lease_field(lease) if lease else b""
         created = varint(create_revision)
-        message = b"".join((
+        found.append(b"".join((
             b"\x0a", SHORT[key_size], key,
             b"\x10", created,
             b"\x18", created if mod_revision == create_revision else varint(mod_revision),
             b"\x20", SHORT[version] if version < 0x4000 else varint(version),
             b"\x2a" + SHORT[size] if size else b"", value,
             after,
-        ))  # fmt: skip
-        parts += (tag, SHORT[len(message)], message)
-    return b"".join(parts)
+        )))  # fmt: skip
+    return found
 
 
 def _lease_field(lease: int) -> bytes:

@@ -16,23 +16,25 @@ from etcdshim.accounts.tokens import SimpleTokens
 from etcdshim.api import convert, quota, values
 from etcdshim.api.checks import SizeCheck
 from etcdshim.api.header import Headers, check_call
-from etcdshim.api.key_value import around_value
+from etcdshim.api.key_value import SHORT_BYTES_MAX, around_value, messages
 from etcdshim.api.plain_txn import read_txn, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
+from etcdshim.rpc.burst import Burst
 from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall
-from etcdshim.rpc.wire import frame, frame_head
+from etcdshim.rpc.wire import frame, frame_head, pack_prefix
 from racos.mvcc.auth.errors import UserEmpty
 from racos.mvcc.command import (
     CodedValue,
+    KeyValue,
     Put,
     PutResult,
     Range,
     RangeResult,
     TxnResult,
 )
-from racos.varint import last_number, varint
+from racos.varint import SHORT, last_number, varint
 
 _KEY, _VALUE, _LEASE = 0x0A, 0x12, 0x18  # tags of a put's fields; a get's key has the first
 _new: Final = tuple.__new__  # of a command, without a Python function in between
@@ -56,9 +58,21 @@ def plain_calls(
     }
 
 
+def plain_bursts(
+    backend: Backend, limits: Limits, headers: Headers, access: Access | None = None
+) -> Mapping[str, Callable[[Burst], bool]]:
+    """What `Unary.burst` is, by path."""
+    if not all(hasattr(backend, name) for name in ("submit", "read", "submit_all", "read_all")):
+        return {}  # written for an earlier version
+    access = access or Access(backend, SimpleTokens(backend))
+    calls = PlainCalls(backend, limits, headers, access)
+    return {"/etcdserverpb.KV/Put": calls.puts, "/etcdserverpb.KV/Range": calls.gets}
+
+
 class PlainCalls:
-    """Each method says whether the call is plain, and was taken. None is, while callers are asked
-    who they are; who was taken before that began is asked when it is answered."""
+    """Each method says whether the call, or all of a burst, is plain, and was taken. None is,
+    while callers are asked who they are; who was taken before that began is asked when it is
+    answered."""
 
     __slots__ = (
         "_access",
@@ -113,6 +127,69 @@ class PlainCalls:
         call.answer = self._answer_get
         self._backend.read(call)
         return True
+
+    def puts(self, burst: Burst) -> bool:
+        """Not with a lease: one of them could be gone, and then they do not come to the same."""
+        if self._gate.accounts.enabled:
+            return False
+        puts: list[Put] = []
+        for put in map(read_put, burst.messages):
+            if put is None or put.lease:
+                return False
+            puts.append(put)
+        check_call(burst, self._backend)
+        sizes = list(map(len, burst.messages))
+        cost = quota.PUT_BYTES * burst.count + sum(sizes)
+        if not self._size.is_safe(max(sizes)) or not self._backend.has_room(cost):
+            return False
+        burst.answers, burst.answer, burst.share = self._answer_puts, self._answer_put, _put_at
+        self._backend.submit_all(puts, burst)
+        return True
+
+    def gets(self, burst: Burst) -> bool:
+        if self._gate.accounts.enabled or not all(map(is_get, burst.messages)):
+            return False
+        check_call(burst, self._backend)
+        burst.answers, burst.answer, burst.share = self._answer_gets, self._answer_get, _get_at
+        self._backend.read_all(burst.count, burst)
+        return True
+
+    def _answer_puts(self, burst: Burst, first: PutResult) -> Sequence[bytes | None]:
+        return self._headers.framed(first.revision, burst.count)
+
+    def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[bytes | None]:
+        if self._gate.accounts.enabled:
+            return [None] * burst.count
+        kvs = self._backend.present([message[2:] for message in burst.messages])
+        header = self._headers.now()
+        missing = frame(header)
+        found = iter(messages([kv for kv in kvs if kv is not None], self._short))
+        start, around = header + _KVS_TAG, len(header) + len(_KVS_TAG) + len(_ONE_KEY)
+        answers: list[bytes | None] = []
+        for kv in kvs:
+            if kv is None:
+                answers.append(missing)
+            elif (message := next(found)) is None:
+                answers.append(self._joined(header, kv))
+            else:
+                length = SHORT[len(message)]
+                prefix = pack_prefix(around + len(length) + len(message))
+                answers.append(b"".join((prefix, start, length, message, _ONE_KEY)))
+        return answers
+
+    def _short(self, value: CodedValue) -> bytes | None:
+        """Its bytes, if they are at hand, and few enough to be copied."""
+        return self._backend.cached(value) if value.length <= SHORT_BYTES_MAX else None
+
+    def _joined(self, header: bytes, kv: KeyValue) -> bytes | None:
+        """The answer with a longer value, if that is at hand, and not sent in parts."""
+        stored = kv.value
+        if isinstance(stored, CodedValue):
+            value = self._backend.cached(stored) if stored.length < JOINED_BYTES_MAX else None
+        else:
+            value = stored
+        answer = None if value is None else _found(header, kv, value)
+        return answer if isinstance(answer, bytes) else None
 
     def _answer_put(self, call: UnaryCall, outcome: Any) -> bytes | Coroutine[Any, Any, bytes]:
         if type(outcome) is not PutResult:
@@ -186,26 +263,34 @@ class PlainCalls:
             if found is None:
                 return self._load(result, value)
             value = found
-        return self._found(result, value)
-
-    def _found(self, result: RangeResult, value: bytes) -> Answer:
-        before, after = around_value(result.kvs[0], len(value))
-        kv_bytes = len(before) + len(value) + len(after)
-        start = b"".join(
-            (self._headers.encoded(result.revision), _KVS_TAG, varint(kv_bytes), before)
-        )
-        after += _ONE_KEY
-        head = frame_head(len(start) + len(value) + len(after))
-        if len(value) < JOINED_BYTES_MAX:
-            return b"".join((head, start, value, after))
-        return [head + start, value, after]
+        return _found(self._headers.encoded(result.revision), result.kvs[0], value)
 
     async def _load(self, result: RangeResult, value: CodedValue) -> Answer:
         try:
             loaded: Mapping[CodedValue, bytes] = await values.load(self._backend, (value,))
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return self._found(result, loaded[value])
+        return _found(self._headers.encoded(result.revision), result.kvs[0], loaded[value])
+
+
+def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:
+    """The answer to a get."""
+    before, after = around_value(kv, len(value))
+    kv_bytes = len(before) + len(value) + len(after)
+    start = b"".join((header, _KVS_TAG, varint(kv_bytes), before))
+    after += _ONE_KEY
+    head = frame_head(len(start) + len(value) + len(after))
+    if len(value) < JOINED_BYTES_MAX:
+        return b"".join((head, start, value, after))
+    return [head + start, value, after]
+
+
+def _put_at(first: PutResult, place: int) -> PutResult:
+    return PutResult(first.revision + place, None)
+
+
+def _get_at(_outcome: None, _place: int) -> None:
+    """The barrier is that of all."""
 
 
 def _failure(outcome: Any) -> Exception:

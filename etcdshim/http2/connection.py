@@ -8,9 +8,9 @@ What the handlers of one read send is joined into one write.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from struct import Struct
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from etcdshim.http2 import frames
 from etcdshim.http2.frames import (
@@ -84,6 +84,14 @@ class Running(Protocol):
         """The server stops: end without an answer."""
 
 
+@runtime_checkable
+class RunningTogether(Protocol):
+    """Unary calls that have not been answered yet, and are served as one."""
+
+    def at(self, stream: int) -> Running:
+        """One of them."""
+
+
 class Calls(Protocol):
     """Who serves unary calls."""
 
@@ -97,6 +105,15 @@ class Calls(Protocol):
 
     def is_too_large(self, head: Head, first: bytes) -> bool:
         """Whether a body that begins like this will be refused whatever follows."""
+
+
+class ManyCalls(Protocol):
+    """`Calls` may be this as well."""
+
+    def begin_all(
+        self, heads: list[Head], bodies: list[bytes], connection: Connection, streams: list[int]
+    ) -> None:
+        """Serve calls that came in one read, by `Connection.begin` or `serves`."""
 
 
 class Serving(NamedTuple):
@@ -129,7 +146,8 @@ class Connection(asyncio.Protocol):
         self.out = Outgoing(serving.traffic)
         self._heads = Heads()
         self._requests: dict[int, Head | _Body] = {}  # unary, not whole yet
-        self._running: dict[int, Running] = {}  # unary, being served
+        self._running: dict[int, Running | RunningTogether] = {}  # unary, being served
+        self._many = cast(ManyCalls, serving.calls) if hasattr(serving.calls, "begin_all") else None
         self._streams: dict[int, HttpStream] = {}
         self._rest = b""  # bytes of a frame that is not complete yet
         self._large: tuple[int, int, int] | None = None  # DATA: stream, flags, bytes to come
@@ -160,7 +178,7 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:  # noqa: ARG002
         self.out.close(ConnectionResetError("the client has left"))
         self._requests.clear()
-        for call in list(self._running.values()):
+        for call in self._each_running():
             call.depart()
         self._running.clear()
         for stream in list(self._streams.values()):
@@ -278,8 +296,8 @@ class Connection(asyncio.Protocol):
     def _read_calls(self, data: bytes, position: int) -> int:
         """Begin the unary calls that lie there whole, one after the other, each a head that is
         known and one short DATA frame; the position after them. Nearly all come like that."""
-        heads, begin, running = self._heads, self._serving.calls.begin, self._running
-        known, length = heads.get, len(data)
+        known, timed, length = self._heads.get, self._heads.timed, len(data)
+        heads, bodies, streams, newest = [], [], [], self._last_stream
         last = length - FRAME_HEADER_SIZE
         for _ in range(self._streams_left()):
             if position > last:
@@ -294,15 +312,22 @@ class Connection(asyncio.Protocol):
             end = start + size
             if sort != _WHOLE_BODY or is_long or same != stream or end > length:
                 break
-            head = known(data[block:between]) or heads.timed(data[block:between])
-            if head is None or head.route is None or stream <= self._last_stream or not stream & 1:
+            head = known(data[block:between]) or timed(data[block:between])
+            if head is None or head.route is None or stream <= newest or not stream & 1:
                 break
-            self._last_stream = stream
-            self._received += size
-            call = begin(head, [data[start:end]], self, stream)
+            heads.append(head)
+            bodies.append(data[start:end])
+            streams.append(stream)
+            newest, position = stream, end
+        self._last_stream = newest
+        self._received += sum(map(len, bodies))
+        if len(heads) > 2 and self._many is not None:
+            self._many.begin_all(heads, bodies, self, streams)
+            return position
+        for head, body, stream in zip(heads, bodies, streams, strict=True):
+            call = self._serving.calls.begin(head, [body], self, stream)
             if call is not None:
-                running[stream] = call
-            position = end
+                self._running[stream] = call
         return position
 
     def _streams_left(self) -> int:
@@ -377,7 +402,7 @@ class Connection(asyncio.Protocol):
             if flags & END_STREAM:
                 self._streams[stream].feed(b"", ends=True)
         elif flags & END_STREAM:
-            self._begin(head, [], stream)
+            self.begin(head, [], stream)
         else:
             self._requests[stream] = head
 
@@ -420,14 +445,22 @@ class Connection(asyncio.Protocol):
         )
         if ends or too_large:
             del self._requests[stream]
-            self._begin(request.head, request.parts, stream)
+            self.begin(request.head, request.parts, stream)
         if too_large and not ends:
             self.out.send(reset(stream, NO_ERROR))
 
-    def _begin(self, head: Head, body: list[bytes], stream: int) -> None:
+    def begin(self, head: Head, body: list[bytes], stream: int) -> None:
+        """Have a unary call served."""
         running = self._serving.calls.begin(head, body, self, stream)
         if running is not None:
             self._running[stream] = running
+
+    def serves(self, running: RunningTogether, streams: Sequence[int]) -> None:
+        """The calls of these streams have begun."""
+        self._running.update(dict.fromkeys(streams, running))
+
+    def _each_running(self) -> list[Running]:
+        return [_one(running, stream) for stream, running in self._running.items()]
 
     def _reset(self, stream: int, payload: bytes) -> None:
         if stream == 0 or stream > self._last_stream or len(payload) != 4:
@@ -435,7 +468,7 @@ class Connection(asyncio.Protocol):
         self._requests.pop(stream, None)
         running = self._running.pop(stream, None)
         if running is not None:
-            running.depart()
+            _one(running, stream).depart()
         request = self._streams.get(stream)
         if request is not None:
             request.depart()
@@ -475,6 +508,15 @@ class Connection(asyncio.Protocol):
         if self._draining:
             self._close_if_done()
 
+    def answer_all(self, streams: Sequence[int], bodies: Sequence[bytes]) -> None:
+        """As `answer`, for each."""
+        running = self._running
+        for stream in streams:
+            running.pop(stream, None)
+        self.out.answer_all(streams, bodies)
+        if self._draining:
+            self._close_if_done()
+
     def answer_in_parts(self, stream: int, parts: list[bytes]) -> None:
         """As `answer`, for a long one."""
         self._running.pop(stream, None)
@@ -493,7 +535,7 @@ class Connection(asyncio.Protocol):
         """Reset a stream."""
         running = self._running.pop(stream, None)
         if running is not None:
-            running.depart()
+            _one(running, stream).depart()
         self._requests.pop(stream, None)
         self.out.send(reset(stream, code))
         self.ended(stream, ConnectionResetError("the stream was reset"))
@@ -517,7 +559,7 @@ class Connection(asyncio.Protocol):
 
     def abandon(self) -> None:
         """End everything now; what was sent already still goes out."""
-        for call in list(self._running.values()):
+        for call in self._each_running():
             call.abandon()
         for stream in list(self._streams.values()):
             stream.abandon()
@@ -551,6 +593,10 @@ class Connection(asyncio.Protocol):
         return transport.get_extra_info("peername"), transport.get_extra_info("sockname")
 
 
+def _one(running: Running | RunningTogether, stream: int) -> Running:
+    return running.at(stream) if isinstance(running, RunningTogether) else running
+
+
 def _is_data_in_parts(kind: int, flags: int, size: int) -> bool:
     """Whether a large frame need not be whole to be handled. ProtocolError if it must, but is
     larger than what is kept of a client's words."""
@@ -562,4 +608,4 @@ def _is_data_in_parts(kind: int, flags: int, size: int) -> bool:
     raise ProtocolError("frame larger than announced", FRAME_SIZE_ERROR)
 
 
-__all__ = ["Calls", "Connection", "Running", "Serving"]
+__all__ = ["Calls", "Connection", "ManyCalls", "Running", "RunningTogether", "Serving"]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
+from collections.abc import Sequence
 from typing import Final, cast
 
 from etcdshim.http2.flow import Flow
@@ -134,6 +135,28 @@ class Outgoing:
                 self._flush_soon()
             return
         self.answer_in_parts(stream, [body])
+
+    def answer_all(self, streams: Sequence[int], bodies: Sequence[bytes]) -> None:
+        """As `answer`, for each."""
+        sizes = list(map(len, bodies))
+        if (
+            max(sizes) > min(self._frame_size, self._stream_window)
+            or sum(sizes) > self._window
+            or not self._flows.keys().isdisjoint(streams)
+            or self.paused
+        ):
+            for stream, body in zip(streams, bodies, strict=True):
+                self.answer(stream, body)
+            return
+        self._window -= sum(sizes)
+        out = self._out
+        for stream, body, size in zip(streams, bodies, sizes, strict=True):
+            out += (
+                _pack_start(_START_HEAD, stream, _START, size >> 8, size & 0xFF, DATA, 0, stream),
+                body,
+                _pack_success(_SUCCESS_HEAD, stream, _SUCCESS),
+            )
+        self._flush_soon()
 
     def answer_in_parts(self, stream: int, parts: list[bytes]) -> None:
         """As `answer`, for a long one."""

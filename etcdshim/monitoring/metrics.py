@@ -170,9 +170,10 @@ class CallCollector(Collector):
     def _calls(self) -> Iterator[Metric]:
         counts = self._app.counts
         running = list(self._app.overseer.open_calls())
-        open_now = Counter(call.path for call in running)
+        open_now: Counter[str] = Counter()
         received, sent = Counter(counts.received), Counter(counts.sent)
         for call in running:
+            open_now[call.path] += call.count
             if isinstance(call, Stream):
                 received[call.path] += call.received
                 sent[call.path] += call.sent

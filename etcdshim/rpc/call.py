@@ -55,6 +55,7 @@ class Call:
     common_name = ""
 
     # The rest belongs to the layer, not to handlers.
+    count = 1  # of the calls that it stands for
     task: asyncio.Task[Any]  # runs the handler
     end: GrpcError | None = None  # why the layer stopped the handler
     bucket: set[Call] | None = None  # this call's place in the overseer
@@ -334,6 +335,7 @@ class Unary:
     handler: Callable[[Any, Call], Awaitable[Reply]]
     # Takes calls whose request is plain, without the handler: see `etcdshim.rpc.unary.UnaryCall`.
     plain: Callable[[Any], bool] | None = None
+    burst: Callable[[Any], bool] | None = None  # takes many of them: see `etcdshim.rpc.burst`
 
 
 @dataclass(frozen=True, slots=True)

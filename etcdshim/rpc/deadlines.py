@@ -35,7 +35,7 @@ class Overseer:
 
     def statistics(self) -> dict[str, int]:
         """Calls now open, by kind."""
-        unary = len(self._patient) + sum(len(bucket) for bucket in self._buckets.values())
+        unary = sum(call.count for call in chain(self._patient, *self._buckets.values()))
         return {"unary": unary, "streams": len(self._streams)}
 
     def open_calls(self) -> Iterator[Call]:

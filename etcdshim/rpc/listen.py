@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from etcdshim.http2.server import BACKLOG, Server
 from etcdshim.rpc.asgi import GrpcApp
-from etcdshim.rpc.unary import UnaryCalls
+from etcdshim.rpc.burst import BurstCalls
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.stream import TlsStream
@@ -65,7 +65,7 @@ async def serve(
         listeners = [closing.enter_context(_listen(address, addresses)) for address in addresses]
         server = Server(
             app,
-            UnaryCalls(app),
+            BurstCalls(app),
             window=app.limits.max_request_bytes + _WINDOW_MARGIN,
             streams_max=max_concurrent_streams,
             descriptors=descriptors,

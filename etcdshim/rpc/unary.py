@@ -121,6 +121,11 @@ class UnaryCall(Call):
         self.message, self.rest = b"".join((self.message, *self.rest)), ()
         return True
 
+    @property
+    def is_open(self) -> bool:
+        """Whether a plain call is still to be answered."""
+        return self.bucket is not None and self in self.bucket
+
     # What the backend calls.
 
     def done(self) -> bool:

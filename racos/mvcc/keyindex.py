@@ -71,6 +71,7 @@ class KeyIndex:
         "_records",
         "_shelf",
         "get",
+        "get_all",
         "order",
         "outdated",
         "owed",
@@ -97,6 +98,7 @@ class KeyIndex:
         self.order = Order(shelf)
         # The key's present version, None if it is not live; `peek` is for those who pass by once.
         self.get = self._records.get
+        self.get_all = self._records.get_all
         self.peek = self._records.peek
         self.referred = referred  # told of every version with a coded value that comes or goes
         self.outdated = outdated

@@ -64,6 +64,11 @@ class Records:
             self._grow_old()
         return kv
 
+    def get_all(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
+        """As `get`, of each; the shelf is asked once."""
+        versions = list(map(self.to_write(keys).get, keys))
+        return self._all_read(keys, versions)
+
     def peek(self, key: bytes) -> KeyValue | None:
         """As `get`, but the cache stays as it is."""
         version = self._young.get(key) or self._old.get(key) or self._shelf.get(LIVE + key)
@@ -114,7 +119,11 @@ class Records:
     def all_cached(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
         """The versions that are in memory, None for the others."""
         young, old = self._young.get, self._old.get
-        versions = [young(key) or old(key) for key in keys]
+        return self._all_read(keys, [young(key) or old(key) for key in keys])
+
+    def _all_read(
+        self, keys: Sequence[bytes], versions: Sequence[Version | None]
+    ) -> list[KeyValue | None]:
         kvs = [
             each if each is None or type(each) is KeyValue else self._read(key, each)
             for key, each in zip(keys, versions, strict=True)

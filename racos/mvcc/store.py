@@ -26,6 +26,7 @@ from racos.mvcc.command import (
     DeleteRange,
     DeleteResult,
     Event,
+    KeyValue,
     LeaseCommand,
     LeaseEndResult,
     LeaseExpire,
@@ -335,6 +336,10 @@ class Store:
             return evaluate(self._index, request, self.revision, 0)
         self._check_readable(wanted)
         return evaluate(self._index, request, self.revision, wanted, self._history)
+
+    def present(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
+        """The present version of each key, None for those that are not live."""
+        return self._index.get_all(keys)
 
     def is_long(self, request: Range) -> bool:
         """Whether `range` may take long, so that `range_in_steps` is better."""

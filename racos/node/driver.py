@@ -25,7 +25,7 @@ from racos.core.read_leases import ReadLeases
 from racos.core.replica import Settings
 from racos.erasure.codec import Codec
 from racos.errors import NotForLearner, RequestTimedOut
-from racos.mvcc.command import CodedValue, Command
+from racos.mvcc.command import CodedValue, Command, Put
 from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
@@ -44,7 +44,7 @@ from racos.node.log import records
 from racos.node.peers import shorthand, wire
 from racos.node.ports import Options, World
 from racos.node.requests import batch_codec
-from racos.node.requests.batcher import Proposal, Reply
+from racos.node.requests.batcher import Proposal, Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.requests.read_barrier import WaitingReads
 from racos.node.turns import DONE_WITH
@@ -137,6 +137,7 @@ class Driver:
         self.votes = self.me < self.quorum.total
         if not self.votes:
             self.submit = self.read = _refuse  # type: ignore[assignment,method-assign]
+            self.submit_all = self.read_all = _refuse  # type: ignore[assignment,method-assign]
         self._members = self.store.members.members
         self.is_removed = self._member_id in self._members.removed
 
@@ -202,6 +203,10 @@ class Driver:
     def submit(self, command: Command, reply: Reply) -> None:
         """A write; its result, or why not, goes to `reply` once it is applied here."""
         self.batcher.add(command, reply, self._clock())
+
+    def submit_all(self, puts: list[Put], replies: Replies) -> None:
+        """As `submit`, of puts that are a key and a value each, and nothing else."""
+        self.batcher.add_all(puts, replies, self._clock())
 
     def turn(self, hurried: bool = False) -> bool:
         """Do everything that the inputs since the last turn make possible. True if it is worth
@@ -388,7 +393,7 @@ class Driver:
         proposal = self._in_flight.pop(position, None)
         if proposal is not None:
             self.batcher.pacing.decided(self._clock() - proposal.since)
-            self.batcher.pacing.expect(len(proposal.replies), len(self.batcher.waiting))
+            self.batcher.pacing.expect(len(proposal.replies), self.batcher.commands)
         if proposal is not None and proposal.prepared.commands:
             commands = self._encoder.bind(proposal.prepared, round_, lane)
             self.applier.add(self.catalog.place(position), commands, proposal.replies)
@@ -451,6 +456,10 @@ class Driver:
     def read(self, read: BarrierReply) -> None:
         """A linearizable read; resolved when all that was acknowledged before is applied here."""
         self._reads.add(read)
+
+    def read_all(self, count: int, read: BarrierReply) -> None:
+        """As `read`, for so many that wait as one."""
+        self._reads.new += [read] * count  # pacing counts them
 
     def _ask_barrier(self, now: float) -> None:
         if self.replica.leases is not None:

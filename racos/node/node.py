@@ -41,6 +41,8 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
+    KeyValue,
+    Put,
     Range,
     RangeResult,
     Result,
@@ -72,7 +74,7 @@ from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
 from racos.node.monitoring.statistics import Statistics
 from racos.node.peers.wire import Hello, WireError
 from racos.node.ports import Options, World
-from racos.node.requests.batcher import Reply
+from racos.node.requests.batcher import Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import (
@@ -312,6 +314,14 @@ class Node:
             self.driver.submit(command, reply)
             self._schedule()
 
+    def submit_all(self, puts: list[Put], replies: Replies) -> None:
+        """As `submit`, of puts that are a key and a value each, and nothing else."""
+        if self._stopped:
+            replies.set_exception(ServerStopped())
+        else:
+            self.driver.submit_all(puts, replies)
+            self._schedule()
+
     # -- a read ------------------------------------------------------------------------------------
 
     def barrier(self) -> asyncio.Future[None]:
@@ -328,12 +338,26 @@ class Node:
             self.driver.read(reply)
             self._schedule()
 
+    def read_all(self, count: int, reply: BarrierReply) -> None:
+        """As `read`, for so many that wait as one."""
+        if self._stopped:
+            reply.set_exception(ServerStopped())
+        else:
+            self.driver.read_all(count, reply)
+            self._schedule()
+
     def range(self, request: Range) -> RangeResult:
         """Local read at once. Raises Compacted, FutureRevision, or Unavailable if the state
         is not proven."""
         if not self.driver.proof.proven:
             self._check_readable()
         return self.driver.store.range(request)
+
+    def present(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
+        """As `range`, of each key; None for those that are not there."""
+        if not self.driver.proof.proven:
+            self._check_readable()
+        return self.driver.store.present(keys)
 
     def _check_readable(self) -> None:
         if not self.driver.proof.is_readable(self._loop.time()):

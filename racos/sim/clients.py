@@ -16,6 +16,7 @@ from racos.mvcc.command import (
     CompareResult,
     CompareTarget,
     Put,
+    PutResult,
     Range,
     Result,
     Txn,
@@ -73,6 +74,35 @@ class Reply:
             self._client.finish(self.call, Outcome.UNKNOWN, None)
 
 
+class Replies:
+    """Of puts that reach a node together."""
+
+    __slots__ = ("_is_apart", "_replies")
+
+    def __init__(self, replies: Sequence[Reply]) -> None:
+        self._replies = replies
+        self._is_apart = False
+
+    @property
+    def is_whole(self) -> bool:
+        return not (self._is_apart or any(reply.done() for reply in self._replies))
+
+    def apart(self) -> Sequence[Reply]:
+        self._is_apart = True
+        return self._replies
+
+    def done(self) -> bool:
+        return all(reply.done() for reply in self._replies)
+
+    def set_result(self, result: Result, /) -> None:
+        for revision, reply in enumerate(self._replies, result.revision):
+            reply.set_result(PutResult(revision, None))
+
+    def set_exception(self, error: Exception, /) -> None:
+        for reply in self._replies:
+            reply.set_exception(error)
+
+
 class Barrier:
     """Where the driver says that a linearizable read may look now."""
 
@@ -106,6 +136,7 @@ class Client:
     ) -> None:
         self.number = number
         self.options = options
+        self.fellows: Sequence[Client] = ()  # with whom it shares a connection
         self.stopped = False
         self.open: Call | None = None
         self._events = events
@@ -136,8 +167,19 @@ class Client:
     def _ask(self, machine: Machine) -> None:
         if self._source.random() < self._reads:
             self.read(machine, self._draw_range(), linearizable=self._source.random() < 0.7)
+        elif self.fellows and self._source.random() < self.options.bursts:
+            self._put_together(machine)
         else:
             self.write(machine, self._draw_command(len(self._record.calls)))
+
+    def _put_together(self, machine: Machine) -> None:
+        """With those of its fellows that wait for nothing."""
+        puts, replies = [], []
+        for client in self.fellows:
+            if client.open is None and not client.stopped:
+                puts.append(client.draw_put(len(self._record.calls)))
+                replies.append(Reply(client, client._begin(machine, puts[-1])))
+        machine.call(lambda driver: driver.submit_all(puts, Replies(replies)))
 
     def write(self, machine: Machine, command: Command) -> Call:
         call = self._begin(machine, command)

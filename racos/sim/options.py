@@ -73,6 +73,7 @@ class Options:
     keys: int = 8
     reads: float = 0.4  # share of operations
     readers: int = 0  # of the clients, those that only read
+    bursts: float = 0.0  # share of writes: a put that comes with those of all clients that are idle
     large: float = 0.2  # share of values above the inline limit
     large_bytes: int = 4000
     inline_limit: int = 256
@@ -192,7 +193,7 @@ def draw(seed: int) -> Options:
     lanes = random.Random(f"lanes {seed}")
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
-    return _growing(_leased(_stored(_kind(options, source))))
+    return _shared(_growing(_leased(_stored(_kind(options, source)))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -228,6 +229,12 @@ def _leased(options: Options) -> Options:
         keys=2,
         reads=0.3,
     )
+
+
+def _shared(options: Options) -> Options:
+    """In a part of the worlds clients share a connection, and their puts come in bursts."""
+    source = random.Random(f"bursts {options.seed}")
+    return replace(options, bursts=0.3) if source.random() < 0.15 else options
 
 
 def _is_long(seed: int) -> bool:

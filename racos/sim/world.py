@@ -115,6 +115,9 @@ class World:
             Client(number, options, self.events, self.machines, self.record)
             for number in range(options.clients)
         ]
+        if options.bursts:
+            for client in self.clients:
+                client.fellows = self.clients[:]
         self.clients += [
             Holder(options.clients + number, options, self.events, self.machines, self.record)
             for number in range(options.holders)

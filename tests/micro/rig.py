@@ -18,7 +18,7 @@ from hpack import Encoder
 
 from etcdshim.api.header import Headers
 from etcdshim.api.kv import KvService
-from etcdshim.api.plain import plain_calls
+from etcdshim.api.plain import plain_bursts, plain_calls
 from etcdshim.backend import Backend, Waiting
 from etcdshim.http2 import frames
 from etcdshim.http2.connection import Calls, Connection, Serving
@@ -26,7 +26,7 @@ from etcdshim.http2.frames import DATA, END_HEADERS, END_STREAM, HEADERS
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, Unary
-from etcdshim.rpc.unary import UnaryCalls
+from etcdshim.rpc.burst import BurstCalls
 from etcdshim.rpc.wire import frame as message
 from racos.core.messages import Buffer
 from racos.core.quorum import Quorum
@@ -75,16 +75,17 @@ class Client:
         self._stream = 1
         headers = Headers(backend)
         kv, plain = KvService(backend, Limits(), headers), plain_calls(backend, Limits(), headers)
+        bursts = plain_bursts(backend, Limits(), headers)
         handlers: dict[str, tuple[Any, Callable[..., Awaitable[Any]]]] = {
             PUT: (pb.PutRequest, kv.put),
             RANGE: (pb.RangeRequest, kv.range),
             TXN: (pb.TxnRequest, kv.txn),
         }
         routes = {
-            path: Unary(kind, cast("Any", done), plain[path])
+            path: Unary(kind, cast("Any", done), plain[path], bursts.get(path))
             for path, (kind, done) in handlers.items()
         }
-        unary = calls or cast("Calls", UnaryCalls(GrpcApp(routes, cast("Any", None))))
+        unary = calls or cast("Calls", BurstCalls(GrpcApp(routes, cast("Any", None))))
         serving = Serving(None, unary, 1000, 1 << 24, lambda _connection: None)
         self.socket = Socket()
         self.connection = Connection(serving)
@@ -190,6 +191,19 @@ class Rig:
 
     def submit(self, command: Command, waiting: Waiting) -> None:
         self.drivers[0].submit(command, waiting)
+
+    def submit_all(self, puts, waiting) -> None:
+        self.drivers[0].submit_all(puts, waiting)
+
+    def read_all(self, count, waiting) -> None:
+        self.drivers[0].read_all(count, waiting)
+
+    def present(self, keys):
+        return self.drivers[0].store.present(keys)
+
+    @property
+    def revision(self) -> int:
+        return self.drivers[0].store.revision
 
     def propose(self, command: Command) -> asyncio.Future[Result]:
         future: asyncio.Future[Result] = self._loop.create_future()

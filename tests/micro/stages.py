@@ -11,6 +11,7 @@ _STAGES: Final = {
     "etcdshim": "services",
     "etcdshim.http2": "HTTP/2, gRPC",
     "etcdshim.rpc.unary": "HTTP/2, gRPC",
+    "etcdshim.rpc.burst": "HTTP/2, gRPC",
     "etcdshim.rpc.asgi": "HTTP/2, gRPC",
     "etcdshim.rpc.call": "HTTP/2, gRPC",
     "etcdshim.rpc.wire": "HTTP/2, gRPC",

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from typing import NamedTuple, Protocol
+from itertools import groupby
+from math import inf
+from typing import NamedTuple, Protocol, cast, runtime_checkable
 
 from racos.errors import RequestTimedOut, TooManyRequests
 from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
@@ -19,6 +21,7 @@ from racos.node.requests.pacing import Pacing, Patience
 # before it has caught up, and it has that to do first. It begins again when it is as near as that.
 BEHIND_ROUNDS = 32
 NEAR_ROUNDS = 8
+_PUT_BYTES = 32  # besides key and value
 
 
 class Reply(Protocol):
@@ -29,6 +32,23 @@ class Reply(Protocol):
     def set_result(self, result: Result, /) -> None: ...
 
     def set_exception(self, error: Exception, /) -> None: ...
+
+
+@runtime_checkable
+class Replies(Reply, Protocol):
+    """Where the outcomes of puts go that came together, each a key and a value and nothing else.
+
+    Such puts, one after the other, all come to the same, and have revisions that follow each other:
+    so the outcome of the first says all, and after it this is `done`. They stay together in one
+    batch, or else are taken `apart`.
+    """
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether all of them wait, and nobody has asked for them `apart`."""
+
+    def apart(self) -> Sequence[Reply]:
+        """One for each put."""
 
 
 class Limits(NamedTuple):
@@ -44,9 +64,9 @@ class Limits(NamedTuple):
 
 
 class Pending(NamedTuple):
-    """One command that waits."""
+    """One command that waits; or puts that came together, with their `Replies`."""
 
-    command: Command
+    command: Command | list[Put]
     reply: Reply
     size: int  # bytes, roughly
     deadline: float
@@ -56,7 +76,7 @@ class Proposal(NamedTuple):
     """A batch in flight, and who waits for it."""
 
     prepared: Prepared
-    replies: Sequence[Reply]
+    replies: Sequence[Reply]  # one for each command: `Replies` stand there as often as they count
     deadline: float
     since: float = 0.0  # when it was proposed
 
@@ -70,6 +90,7 @@ class Batcher:
     __slots__ = (
         "_encoder",
         "_is_behind",
+        "commands",
         "limits",
         "pacing",
         "ready",
@@ -79,6 +100,7 @@ class Batcher:
 
     def __init__(self, encoder: BatchEncoder, limits: Limits) -> None:
         self.limits = limits
+        self.commands = 0  # that wait
         self.waiting_bytes = 0
         self.pacing = Pacing(limits.patience)
         self._encoder = encoder
@@ -87,7 +109,7 @@ class Batcher:
         self.ready: deque[Proposal] = deque()  # batches whose slot became null: first in line
 
     def __len__(self) -> int:
-        return len(self.waiting)
+        return self.commands
 
     @property
     def has_work(self) -> bool:
@@ -101,18 +123,33 @@ class Batcher:
     def add(self, command: Command, reply: Reply, now: float) -> None:
         """Queue a command; a full queue is refused at once."""
         limits = self.limits
-        if (
-            len(self.waiting) >= limits.waiting_commands
-            or self.waiting_bytes >= limits.waiting_bytes
-        ):
+        if self.commands >= limits.waiting_commands or self.waiting_bytes >= limits.waiting_bytes:
             reply.set_exception(TooManyRequests("etcdserver: too many requests"))
             return
         size = size_of(command)
         if not self.waiting:
             self.pacing.began(now)
+        self.commands += 1
         self.waiting_bytes += size
         fields = command, reply, size, now + limits.request_seconds
         self.waiting.append(tuple.__new__(Pending, fields))  # without a call of Python
+
+    def add_all(self, puts: list[Put], replies: Replies, now: float) -> None:
+        """As `add`, of each."""
+        limits = self.limits
+        size = sum([_PUT_BYTES + len(put[0]) + len(put[1]) for put in puts])
+        if (
+            self.commands + len(puts) > limits.waiting_commands
+            or self.waiting_bytes + size > limits.waiting_bytes
+        ):
+            for put, reply in zip(puts, replies.apart(), strict=True):
+                self.add(put, reply, now)
+            return
+        if not self.waiting:
+            self.pacing.began(now)
+        self.commands += len(puts)
+        self.waiting_bytes += size
+        self.waiting.append(Pending(puts, replies, size, now + limits.request_seconds))
 
     def put_back(self, proposal: Proposal) -> None:
         """A batch whose slot became null is proposed again, before anything newer, but for what
@@ -125,7 +162,7 @@ class Batcher:
         is not decided."""
         if self.ready:
             return now
-        return self.pacing.due(now, open_round, self.waiting_bytes, len(self.waiting))
+        return self.pacing.due(now, open_round, self.waiting_bytes, self.commands)
 
     def next(self) -> Proposal | None:
         """The batch to propose now, if anything waits."""
@@ -133,26 +170,40 @@ class Batcher:
             proposal = self._still_wanted(self.ready.popleft())
             if proposal is not None:
                 return proposal
-        if not self.waiting:
-            return None
-        taken: list[Pending] = []
-        size = 0
-        limits = self.limits
-        while self.waiting and len(taken) < limits.batch_commands and size < limits.batch_bytes:
-            pending = self.waiting.popleft()
-            self.waiting_bytes -= pending.size
-            if pending.reply.done():
-                continue  # its caller has gone, and nothing was promised
-            taken.append(pending)
-            size += pending.size
-        if not taken:
-            return None
-        prepared = self._encoder.prepare([pending.command for pending in taken])
-        return Proposal(prepared, [pending.reply for pending in taken], taken[0].deadline)
+        commands: list[Command] = []
+        replies: list[Reply] = []
+        size, deadline = 0, inf
+        waiting, limits = self.waiting, self.limits
+        while waiting and len(commands) < limits.batch_commands and size < limits.batch_bytes:
+            command, reply, its_size, its_deadline = waiting.popleft()
+            if not isinstance(command, list):
+                self.commands -= 1
+                self.waiting_bytes -= its_size
+                if reply.done():
+                    continue  # its caller has gone, and nothing was promised
+                commands.append(command)
+                replies.append(reply)
+            elif (
+                cast(Replies, reply).is_whole
+                and len(commands) + len(command) <= limits.batch_commands
+                and size + its_size <= limits.batch_bytes
+            ):
+                self.commands -= len(command)
+                self.waiting_bytes -= its_size
+                commands += command
+                replies += [reply] * len(command)
+            else:
+                waiting.extendleft(reversed(_apart(command, cast(Replies, reply), its_deadline)))
+                continue
+            size += its_size
+            if its_deadline < deadline:
+                deadline = its_deadline
+        return Proposal(self._encoder.prepare(commands), replies, deadline) if commands else None
 
     def _still_wanted(self, proposal: Proposal) -> Proposal | None:
         """The batch without commands whose callers have gone, or were told that it failed: these
         would keep those waiting that came since, and undo what was written meanwhile."""
+        proposal = proposal._replace(replies=_one_each(proposal.replies))
         replies = proposal.replies
         if not any(reply.done() for reply in replies):
             return proposal
@@ -170,6 +221,7 @@ class Batcher:
                 proposal.fail(RequestTimedOut())
         while self.waiting and self.waiting[0].deadline <= now:
             pending = self.waiting.popleft()
+            self.commands -= _count(pending)
             self.waiting_bytes -= pending.size
             if not pending.reply.done():
                 pending.reply.set_exception(RequestTimedOut())
@@ -178,15 +230,16 @@ class Batcher:
         """Go on with what waits in another one. Batches that were ready are made anew: they may be
         coded for another number of members."""
         for proposal in other.ready:
-            pairs = zip(proposal.prepared.commands, proposal.replies, strict=False)
+            pairs = zip(proposal.prepared.commands, _one_each(proposal.replies), strict=False)
             for command, reply in pairs:
                 pending = Pending(command, reply, size_of(command), proposal.deadline)
                 self.waiting.append(pending)
         self.waiting += other.waiting
+        self.commands = sum(map(_count, self.waiting))
         self.waiting_bytes = sum(pending.size for pending in self.waiting)
         other.waiting.clear()
         other.ready.clear()
-        other.waiting_bytes = 0
+        other.commands = other.waiting_bytes = 0
 
     def fail_all(self, error: Exception) -> None:
         """Answer everything that waits; the node stops."""
@@ -196,7 +249,25 @@ class Batcher:
             proposal.fail(error)
         self.waiting.clear()
         self.ready.clear()
-        self.waiting_bytes = 0
+        self.commands = self.waiting_bytes = 0
+
+
+def _count(pending: Pending) -> int:
+    return len(pending.command) if isinstance(pending.command, list) else 1
+
+
+def _apart(puts: Sequence[Put], replies: Replies, deadline: float) -> list[Pending]:
+    pairs = zip(puts, replies.apart(), strict=True)
+    return [Pending(put, reply, size_of(put), deadline) for put, reply in pairs]
+
+
+def _one_each(replies: Sequence[Reply]) -> list[Reply]:
+    """A batch's replies, none of them for more than one command."""
+    found: list[Reply] = []
+    for _, same in groupby(replies, id):
+        some = list(same)
+        found += some[0].apart() if isinstance(some[0], Replies) else some
+    return found
 
 
 def _fail(reply: Reply, error: Exception) -> None:
@@ -207,7 +278,7 @@ def _fail(reply: Reply, error: Exception) -> None:
 def size_of(command: Command) -> int:
     """Roughly the bytes a command brings into a batch."""
     if isinstance(command, Put):
-        return 32 + len(command.key) + len(command.value)
+        return _PUT_BYTES + len(command.key) + len(command.value)
     if isinstance(command, Txn):
         return 64 + sum(
             size_of(each) if isinstance(each, Put | Txn) else 64
