@@ -11,6 +11,7 @@ from etcdshim.http2.frames import ProtocolError
 from etcdshim.http2.hpack import Decoder, Field, read_string
 
 _BLOCKS_MAX: Final = 256  # blocks remembered between two changes of the dynamic table
+_SHORT_BYTES_MAX: Final = 1024  # of blocks that are remembered with their timeouts
 _TIMEOUT: Final = b"grpc-timeout"
 # How that field begins if it enters no table: with a Huffman string, as Go's clients write it, or
 # with a plain one.
@@ -130,7 +131,9 @@ class Heads:
 
     def timed(self, block: bytes) -> Head | None:
         """The head of a unary call that is known but for its timeout. Nothing changes by that."""
-        parts = _cut_timeout(block) if self._timed else None
+        if not self._timed:
+            return None
+        parts = _cut_short(block) if len(block) <= _SHORT_BYTES_MAX else _cut_timeout(block)
         if parts is None:
             return None
         before, timeout, after = parts
@@ -172,6 +175,10 @@ def _cut_timeout(block: bytes) -> tuple[bytes, bytes, bytes] | None:
                 return None
             return block[:at], timeout, block[end:]
     return None
+
+
+# A program gives its calls the same time, less the few microseconds until they are sent.
+_cut_short: Final = lru_cache(1024)(_cut_timeout)
 
 
 @lru_cache(1024)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from functools import lru_cache
 from typing import Any, Final
 
 Scope = MutableMapping[str, Any]
@@ -61,6 +62,7 @@ def frame(payload: bytes) -> bytes:
     return pack_prefix(len(payload)) + payload
 
 
+@lru_cache(1024)
 def parse_timeout(value: bytes) -> float:
     """Seconds of a `grpc-timeout` header: at most eight digits and a unit. Raises GrpcError."""
     digits, unit = value[:-1], _SECONDS.get(value[-1]) if value else None
