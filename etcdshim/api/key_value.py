@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from racos.mvcc.command import CodedValue, KeyValue
 from racos.varint import SHORT, varint
 
-SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
+_SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
 
 
 def bytes_of(kv: KeyValue, loaded: Mapping[CodedValue, bytes]) -> bytes:
@@ -56,8 +56,11 @@ def messages(
     found: list[bytes | None] = []
     last_lease, after = 0, b""
     for key, create_revision, mod_revision, version, stored, lease in kvs:
-        value = stored if isinstance(stored, bytes) else load(stored)
-        if value is None or (size := len(value)) + (key_size := len(key)) > SHORT_BYTES_MAX:
+        if isinstance(stored, bytes):
+            value: bytes | None = stored
+        else:
+            value = load(stored) if stored.length < _SHORT_BYTES_MAX else None
+        if value is None or (size := len(value)) + (key_size := len(key)) > _SHORT_BYTES_MAX:
             found.append(None)
             continue
         if lease != last_lease:

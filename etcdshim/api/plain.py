@@ -16,7 +16,7 @@ from etcdshim.accounts.tokens import SimpleTokens
 from etcdshim.api import convert, quota, values
 from etcdshim.api.checks import SizeCheck
 from etcdshim.api.header import Headers, check_call
-from etcdshim.api.key_value import SHORT_BYTES_MAX, around_value, messages
+from etcdshim.api.key_value import around_value, messages
 from etcdshim.api.plain_txn import read_txn, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
@@ -154,42 +154,33 @@ class PlainCalls:
         self._backend.read_all(burst.count, burst)
         return True
 
-    def _answer_puts(self, burst: Burst, first: PutResult) -> Sequence[bytes | None]:
+    def _answer_puts(self, burst: Burst, first: PutResult) -> Sequence[bytes]:
         return self._headers.framed(first.revision, burst.count)
 
-    def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[bytes | None]:
+    def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
         if self._gate.accounts.enabled:
             return [None] * burst.count
         kvs = self._backend.present([message[2:] for message in burst.messages])
         header = self._headers.now()
         missing = frame(header)
-        found = iter(messages([kv for kv in kvs if kv is not None], self._short))
+        found = iter(messages([kv for kv in kvs if kv is not None], self._backend.cached))
         start, around = header + _KVS_TAG, len(header) + len(_KVS_TAG) + len(_ONE_KEY)
-        answers: list[bytes | None] = []
+        answers: list[Answer | None] = []
         for kv in kvs:
             if kv is None:
                 answers.append(missing)
             elif (message := next(found)) is None:
-                answers.append(self._joined(header, kv))
+                answers.append(self._at_hand(header, kv))
             else:
                 length = SHORT[len(message)]
                 prefix = pack_prefix(around + len(length) + len(message))
                 answers.append(b"".join((prefix, start, length, message, _ONE_KEY)))
         return answers
 
-    def _short(self, value: CodedValue) -> bytes | None:
-        """Its bytes, if they are at hand, and few enough to be copied."""
-        return self._backend.cached(value) if value.length <= SHORT_BYTES_MAX else None
-
-    def _joined(self, header: bytes, kv: KeyValue) -> bytes | None:
-        """The answer with a longer value, if that is at hand, and not sent in parts."""
-        stored = kv.value
-        if isinstance(stored, CodedValue):
-            value = self._backend.cached(stored) if stored.length < JOINED_BYTES_MAX else None
-        else:
-            value = stored
-        answer = None if value is None else _found(header, kv, value)
-        return answer if isinstance(answer, bytes) else None
+    def _at_hand(self, header: bytes, kv: KeyValue) -> Answer | None:
+        """The answer to a get, unless its value is to be fetched."""
+        value = kv.value if isinstance(kv.value, bytes) else self._backend.cached(kv.value)
+        return None if value is None else _found(header, kv, value)
 
     def _answer_put(self, call: UnaryCall, outcome: Any) -> bytes | Coroutine[Any, Any, bytes]:
         if type(outcome) is not PutResult:

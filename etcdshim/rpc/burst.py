@@ -9,7 +9,7 @@ its calls apart: from there on each is the `UnaryCall` that it would have been.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from etcdshim.rpc.call import Call
 from etcdshim.rpc.unary import Answer, UnaryCall, UnaryCalls
@@ -27,7 +27,7 @@ class Burst(Call):
 
     # Set by the service that takes it. The framed answers for what the backend says, if that is no
     # exception; None for those that take more.
-    answers: Callable[[Burst, Any], Sequence[bytes | None]]
+    answers: Callable[[Burst, Any], Sequence[Answer | None]]
     # For calls that are apart: their `answer`, and what a result means for that at a place.
     answer: Callable[[UnaryCall, Any], Answer | Coroutine[Any, Any, Answer]]
     share: Callable[[Any, int], Any]
@@ -87,14 +87,16 @@ class Burst(Call):
             return
         self._end()
         self._is_over = True
-        if None not in answers:
-            self._connection.answer_all(self._streams, answers)  # type: ignore[arg-type]
+        if set(map(type, answers)) == {bytes}:
+            self._connection.answer_all(self._streams, cast("Sequence[bytes]", answers))
             return
         for place, answer in enumerate(answers):
             if answer is None:
                 self._set_apart(place).set_result(self.share(result, place))
-            else:
+            elif isinstance(answer, bytes):
                 self._connection.answer(self._streams[place], answer)
+            else:
+                self._connection.answer_in_parts(self._streams[place], answer)
 
     def set_exception(self, error: Exception, /) -> None:
         calls = self.apart()
@@ -103,7 +105,7 @@ class Burst(Call):
             if not call.done():
                 call.set_exception(error)
 
-    def _answers(self, result: Any) -> Sequence[bytes | None] | None:
+    def _answers(self, result: Any) -> Sequence[Answer | None] | None:
         try:
             return self.answers(self, result)
         except Exception:  # each call will meet with it again, and has the words for it

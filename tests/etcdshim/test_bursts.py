@@ -234,6 +234,16 @@ async def test_headers_for_many_revisions(first):
     assert headers.framed(first, 300) == [frame(headers.encoded(first + n)) for n in range(300)]
 
 
+async def test_writes_of_one_read_keep_their_order():
+    client, delete = Client(), pb.DeleteRangeRequest(key=b"k")
+    await client.known()
+    client.call(delete)
+    streams = client.call(*[put(b"k"), get(b"k")] * 3, delete, *[put(b"k")] * 3)
+    assert [len(commands) for commands, _ in client.backend.writes] == [1, 3, 1, 3]
+    ends = await client.settle()
+    assert revision_of(ends[streams[-1]]) == revision_of(ends[streams[0]]) + 6
+
+
 async def test_a_client_that_leaves_takes_no_other_with_it():
     client = Client()
     await client.known()

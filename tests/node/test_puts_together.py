@@ -2,12 +2,18 @@
 
 import pytest
 
+from cluster.spec import lay_out
 from racos.erasure.codec import Codec
-from racos.errors import RequestTimedOut, TooManyRequests
+from racos.errors import NotForLearner, RequestTimedOut, ServerStopped, TooManyRequests, Unavailable
 from racos.mvcc.command import DeleteRange, LeaseGrant, Put, PutResult, Range
+from racos.node.node import Node
 from racos.node.requests.batch_codec import BatchEncoder
 from racos.node.requests.batcher import Batcher, Limits
+from racos.node.settings.config import parse
+from racos.node.settings.identity import identify
 from tests.node.cluster import Cluster, Outcome
+from tests.node.growing import Growing
+from tests.node.test_rest import fail
 
 
 class Together:
@@ -157,3 +163,29 @@ def test_reads_that_wait_as_one_count_as_many():
     assert read.done()
     assert read.error is None
     assert cluster.driver(0).batcher.pacing.is_mostly_read
+
+
+@pytest.mark.slow
+async def test_a_node_shows_no_keys_of_a_state_that_is_not_proven_and_ends_who_waits(tmp_path):
+    spec = lay_out(3, system="racos", client_port=0)
+    config = parse(spec.node_flags(spec.nodes[0], tmp_path), {})
+    waiting = [Together(2) for _ in range(4)]
+    async with Node(config, identify(config), fail) as node:  # the others never come
+        for read in (lambda: node.range(Range(b"a")), lambda: node.present([b"a"])):
+            with pytest.raises(Unavailable):
+                read()
+        node.submit_all(puts(b"ab"), waiting[0])
+        node.read_all(2, waiting[1])
+    node.submit_all(puts(b"ab"), waiting[2])
+    node.read_all(2, waiting[3])
+    assert {type(each.error) for together in waiting for each in together.each} == {ServerStopped}
+
+
+def test_a_member_without_a_vote_refuses_them():
+    cluster = Growing()
+    second = cluster.add(1)  # it waits for a third
+    cluster.run(1.0)
+    written, read = Together(2), Together(2)
+    cluster.driver(second).submit_all(puts(b"ab"), written)
+    cluster.driver(second).read_all(2, read)
+    assert {type(each.error) for each in written.each + read.each} == {NotForLearner}
