@@ -39,15 +39,20 @@ async def fill(cluster: LocalCluster) -> None:
 
 
 async def latencies(cluster: LocalCluster) -> list[float]:
-    """Of one small put after the other, in milliseconds, while the nodes scrub."""
+    """Until one small put after the other is acknowledged, in milliseconds, while the nodes scrub.
+    A put that fails is tried again: in place not even connections stand up, and to be refused takes
+    no time."""
     took: list[float] = []
     name, endpoint = next(iter(endpoints(cluster).items()))
     async with Client(name, endpoint, []) as client:
         end = time.monotonic() + SECONDS
         while time.monotonic() < end:
-            begun = time.perf_counter()
-            await client.put("k", b"x", PATIENCE)  # in place not even connections stand up
-            took.append(1000 * (time.perf_counter() - begun))
+            begun = time.monotonic()
+            while time.monotonic() < end:
+                if (await client.put("k", b"x", PATIENCE)).outcome is Outcome.OK:
+                    break
+                await asyncio.sleep(0.005)
+            took.append(1000 * (time.monotonic() - begun))
     assert 0 < await asyncio.to_thread(scrubbed, cluster) < 1
     return took
 
