@@ -138,6 +138,7 @@ async def _steady(cluster: Supervisor, count: int) -> None:
         took = []
         for _ in range(count):
             done = await reader.get("first", 10.0)
+            assert done.outcome is Outcome.OK, done.error
             took.append((done.end - done.begin) / 1e6)
         took.sort()
         share = [took[int(count * part)] for part in (0.5, 0.9, 0.99)]
@@ -147,6 +148,7 @@ async def _steady(cluster: Supervisor, count: int) -> None:
         usual = statistics.median((each.end - each.begin) / 1e6 for each in writes)
         cluster.kill(cluster.names[-1])
         writes = [await writer.put("first", b"4", 10.0) for _ in range(20)]
+        assert all(each.outcome is Outcome.OK for each in writes), "a put failed"
         longest = max((each.end - each.begin) / 1e6 for each in writes)
         print(
             f"writes: median {usual:.1f} ms; longest after that member was killed {longest:.0f} ms"
