@@ -106,6 +106,18 @@ def decode_record(key: bytes, data: bytes) -> KeyValue:
     return _new(KeyValue, (key, create, mod, version, value, lease))
 
 
+def decode_records(keys: Sequence[bytes], records: Sequence[bytes]) -> list[KeyValue]:
+    """As `decode_record`, of many."""
+    return [
+        decode_record(key, data)
+        if kind == CODED
+        else _new(KeyValue, (key, create, mod, version, data[RECORD_BYTES:], lease))
+        for key, data, (create, mod, version, lease, kind) in zip(
+            keys, records, map(record_fields, records), strict=True
+        )
+    ]
+
+
 def encode_coded(value: CodedValue) -> bytes:
     length, digest, digests, round_, lane, index = value
     return _CODED_HEAD.pack(length, digest, round_, lane, index, len(digests)) + b"".join(digests)

@@ -45,7 +45,7 @@ from racos.mvcc.encoding import (
     version_age,
 )
 from racos.mvcc.order import FROM_KEY, Order
-from racos.mvcc.records import CACHE_BYTES, Records
+from racos.mvcc.records import CACHE_BYTES, FEW, Records
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Sums, version_hash
@@ -54,7 +54,6 @@ from racos.mvcc.usage import Usage
 EVERYTHING = 1 << 62  # more than there are
 _NEVER = 1 << 62  # a revision above all
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
-_FEW = 8  # records that are fetched one by one rather than by a scan
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
 Referred = Callable[[CodedValue, int], None]
@@ -380,7 +379,7 @@ class KeyIndex:
 
     def fetch(self, names: Sequence[bytes]) -> list[KeyValue]:
         """Present versions of live keys, named in order, with few other live keys between them."""
-        found = self._present(names) if len(names) > _FEW else repeat(None, len(names))
+        found = self._records.neighbours(names) if len(names) > FEW else repeat(None, len(names))
         return [kv or self._live(name) for name, kv in zip(names, found, strict=True)]
 
     def fetch_at(
@@ -389,25 +388,12 @@ class KeyIndex:
         """As `fetch`, of keys that were live at `revision`, and as they were then; those `known`
         need not be looked up."""
         kvs: list[KeyValue] = []
-        for name, present in zip(names, self._present(names), strict=True):
+        for name, present in zip(names, self._records.neighbours(names), strict=True):
             kv = known.get(name) or present
             if kv is None or kv.mod_revision > revision:
                 kv = self.at(name, revision)
             assert kv is not None, "the key was live then, and nothing since was dropped"
             kvs.append(kv)
-        return kvs
-
-    def _present(self, names: Sequence[bytes]) -> list[KeyValue | None]:
-        """Present versions; None for the dead, and for a few that are on the shelf alone."""
-        kvs = self._records.all_cached(names)
-        missing = [index for index, kv in enumerate(kvs) if kv is None]
-        if len(missing) > _FEW:
-            first, last = names[missing[0]], names[missing[-1]]
-            found = dict(self._shelf.scan(LIVE + first, LIVE + last + b"\x00"))
-            for index in missing:
-                data = found.get(LIVE + names[index])
-                if data is not None:
-                    kvs[index] = decode_record(names[index], data)
         return kvs
 
     def records(self, names: Sequence[bytes], *, apart: bool = False) -> list[bytes]:
@@ -417,7 +403,7 @@ class KeyIndex:
         missing = [LIVE + name for name, each in zip(names, records, strict=True) if each is None]
         if not missing:
             return list(filter(None, records))
-        if apart or len(missing) <= _FEW:
+        if apart or len(missing) <= FEW:
             found = iter(self._shelf.many(missing))
         else:
             stored = dict(self._shelf.scan(missing[0], missing[-1] + b"\x00"))

@@ -20,6 +20,7 @@ from racos.mvcc.encoding import (
     LIVE,
     RECORD_BYTES,
     decode_record,
+    decode_records,
     encode_record,
     encode_records,
 )
@@ -28,6 +29,8 @@ from racos.mvcc.shelf import Shelf
 CACHE_BYTES = 32 << 20
 RECORD_OVERHEAD_BYTES = 350  # of a cached version in Python: tuple, integers, key, dict entry
 _CODED_BYTES = 550  # of the name of a coded value that was read, with its digests
+FEW = 8  # records that are fetched one by one rather than by a scan
+_SAMPLED = 32  # one of so many keys of a list shows whether most are in memory
 
 Version: TypeAlias = bytes | KeyValue  # as it was written, or as it was read
 
@@ -116,10 +119,27 @@ class Records:
                 for key in keys:
                     cache.pop(key, None)
 
-    def all_cached(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
-        """The versions that are in memory, None for the others."""
+    def neighbours(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+        """As `peek`, of keys in order with few other live ones between them. None also for up to
+        `FEW` that are on the shelf alone."""
         young, old = self._young.get, self._old.get
-        return self._all_read(keys, [young(key) or old(key) for key in keys])
+        sample = [young(key) or old(key) for key in keys[::_SAMPLED]]
+        if len(keys) > _SAMPLED and 2 * sample.count(None) > len(sample):
+            return self._scan(keys)  # which passes by the others anyway
+        kvs = self._all_read(keys, [young(key) or old(key) for key in keys])
+        missing = [index for index, kv in enumerate(kvs) if kv is None]
+        if len(missing) > FEW:
+            for index, kv in zip(missing, self._scan([keys[at] for at in missing]), strict=True):
+                kvs[index] = kv
+        return kvs
+
+    def _scan(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+        """What the shelf has of keys in order."""
+        entries = list(self._shelf.scan(LIVE + keys[0], LIVE + keys[-1] + b"\x00"))
+        if len(entries) == len(keys) and [entry[1:] for entry, _ in entries] == keys:
+            return decode_records(keys, [data for _, data in entries])
+        stored = dict(entries).get
+        return [decode_record(key, data) if (data := stored(LIVE + key)) else None for key in keys]
 
     def _all_read(
         self, keys: Sequence[bytes], versions: Sequence[Version | None]

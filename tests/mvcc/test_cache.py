@@ -1,10 +1,13 @@
 """Which present versions a store has in memory: seen by what it asks of its shelf."""
 
+import random
+
 import pytest
 
-from racos.mvcc.command import CodedValue, Put, Puts, Range, Txn
+from racos.mvcc.command import CodedValue, DeleteRange, LeaseGrant, Put, Puts, Range, Txn
 from racos.mvcc.records import RECORD_OVERHEAD_BYTES
 from racos.mvcc.shelf import MemoryShelf
+from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 
 CACHE_BYTES = 100_000
@@ -54,3 +57,36 @@ def test_a_replaced_version_gives_back_no_more_room_than_it_took(put, value):
         put(store, key, value)
     assert is_in_memory(store, keys[-50])
     assert not is_in_memory(store, keys[-CACHE_BYTES // RECORD_OVERHEAD_BYTES])
+
+
+@pytest.mark.parametrize("value", [INLINE, CODED], ids=["inline", "coded"])
+@pytest.mark.parametrize("cached", [0, 20, 150, 290, 300])
+def test_a_list_is_the_same_however_much_of_it_is_in_memory(cached, value):
+    """And takes one scan, not a look-up for each key."""
+    shelf = CountingShelf()
+    writer = Store(shelf)
+    writer.apply(LeaseGrant(7, 60))
+    keys = [b"%03d" % number for number in range(300)]
+    for key in keys + keys[::3]:
+        writer.apply(Put(key, value if key < b"200" else key, 7 if key < b"100" else 0))
+    writer.commit()
+    expected = tuple(writer.range(Range(key)).kvs[0] for key in keys)
+    store = Store(shelf)
+    for key in random.Random(cached).sample(keys, cached):
+        store.range(Range(key))
+    before = shelf.reads
+    assert store.range(Range(b"0", b"9")).kvs == expected
+    assert shelf.reads == before
+
+
+def test_a_list_from_the_shelf_has_the_keys_that_were_there_when_it_began():
+    """As many came as went, so their number does not tell."""
+    store = Store(cache_bytes=0)
+    for number in range(1000):
+        store.apply(Put(b"%04d" % number, b"%d" % number))
+    expected = store.range(Range(b"0", b"9"))
+    steps = store.range_in_steps(Range(b"0", b"9"))
+    next(steps)
+    store.apply(DeleteRange(b"0700"))
+    store.apply(Put(b"0800+"))
+    assert finish(steps) == expected
