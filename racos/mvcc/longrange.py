@@ -13,7 +13,7 @@ from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.ranges import arrange, fetch_window, presort
-from racos.mvcc.rewind import RewoundRange
+from racos.mvcc.rewind import RewoundRange, born_or_dead
 from racos.mvcc.steps import Steps
 
 __all__ = ["KEYS_PER_STEP", "evaluate_in_steps", "is_long", "load_in_steps"]
@@ -68,17 +68,22 @@ def _past(
     """Of an old revision: how many keys, the names wanted, and the versions known by then."""
     key, range_end = request.key, request.range_end
     known: dict[bytes, KeyValue | None] = {}
+    unknown: dict[bytes, None] = {}  # keys that came or went, and are still to be looked up
+    seen = at  # the changes up to there
     while True:
         first, last = index.order.span(key, range_end)
-        changed = history.changed_since(at, last - first)
+        changed = history.changed_since(seen, last - first)
         if changed is None:
             found = yield from index.scan_in_steps(key, range_end, at, KEYS_PER_STEP)
             start, stop = fetch_window(request, 0, len(found))
             return len(found), [kv.key for kv in found[start:stop]], {kv.key: kv for kv in found}
-        fresh = [name for name in changed if name not in known]
-        for name in fresh[:KEYS_PER_STEP]:
+        seen = history.newest
+        fresh = born_or_dead(index, key, range_end, at, changed.difference(known))
+        unknown.update(dict.fromkeys(fresh))
+        for _ in range(min(len(unknown), KEYS_PER_STEP)):
+            name, _ = unknown.popitem()
             known[name] = index.at(name, at)
-        if len(fresh) <= KEYS_PER_STEP:
-            past = RewoundRange(index, key, range_end, at, changed, known)
+        if not unknown:
+            past = RewoundRange(index, key, range_end, at, known, known)
             return past.count, past.names(*fetch_window(request, 0, past.count)), known
         yield

@@ -2,7 +2,8 @@
 
 Clients page through a large range at the revision of their first page, while writes go on. Counting
 and fetching such a page by a scan would cost O(range) each time; undoing d changes costs
-O(d log d + page).
+O(d log d + page). Most changes are to keys that were there before and still are: the past, which is
+on the shelf, is searched for those of the page only.
 """
 
 from __future__ import annotations
@@ -19,14 +20,27 @@ from racos.mvcc.order import FROM_KEY
 _NOTHING_KNOWN: Mapping[bytes, KeyValue | None] = MappingProxyType({})
 
 
+def born_or_dead(
+    index: KeyIndex, key: bytes, range_end: bytes, revision: int, changed: Iterable[bytes]
+) -> list[bytes]:
+    """Those of the changed keys in the range that have not been live ever since `revision`, in
+    order."""
+    touched = [name for name in changed if name >= key]
+    if range_end != FROM_KEY:
+        touched = [name for name in touched if name < range_end]
+    touched.sort()
+    present = zip(touched, index.get_all(touched), strict=True)
+    return [name for name, kv in present if kv is None or kv.create_revision > revision]
+
+
 class RewoundRange:
     """The keys of [key, range_end) visible at `revision`.
 
-    `changed` must hold every key that changed above `revision`; it may hold others. `known` are
-    versions visible then that were looked up before.
+    `changed` must hold every key that came or went above `revision`; it may hold others. `known`
+    are versions visible then that were looked up before.
     """
 
-    __slots__ = ("_gone", "_index", "_span", "_then", "count")
+    __slots__ = ("_gone", "_index", "_revision", "_span", "_then", "count")
 
     def __init__(
         self,
@@ -37,11 +51,9 @@ class RewoundRange:
         changed: Collection[bytes],
         known: Mapping[bytes, KeyValue | None] = _NOTHING_KNOWN,
     ) -> None:
-        touched = [name for name in changed if name >= key]
-        if range_end != FROM_KEY:
-            touched = [name for name in touched if name < range_end]
-        touched.sort()
+        touched = born_or_dead(index, key, range_end, revision, changed)
         self._index = index
+        self._revision = revision
         self._span = index.order.span(key, range_end)
         self._then = {
             name: known[name] if name in known else index.at(name, revision) for name in touched
@@ -65,11 +77,7 @@ class RewoundRange:
 
     def slice(self, start: int, stop: int) -> list[KeyValue]:
         """The versions at these positions; see `names`."""
-        wanted = self.names(start, stop)
-        then = self._then
-        present = iter(self._index.fetch([name for name in wanted if name not in then]))
-        kvs = (then[name] if name in then else next(present) for name in wanted)
-        return [kv for kv in kvs if kv is not None]
+        return self._index.fetch_at(self.names(start, stop), self._revision, self._then)
 
     def _visible(self, names: Iterable[bytes]) -> Iterator[bytes]:
         then = self._then

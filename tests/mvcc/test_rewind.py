@@ -9,9 +9,11 @@ import pytest
 from racos.mvcc.command import DeleteRange, Put, Range
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.lease import LeaseTable
+from racos.mvcc.longrange import KEYS_PER_STEP
 from racos.mvcc.removal import Removal
 from racos.mvcc.rewind import RewoundRange
 from racos.mvcc.shelf import MemoryShelf
+from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Sums
 from racos.mvcc.writes import write_put
@@ -64,3 +66,56 @@ def test_paging_at_one_revision_while_writes_go_on_misses_and_repeats_nothing() 
         found += [kv.key for kv in page.kvs]
         more = page.more
     assert found == KEYS
+
+
+class CountingShelf(MemoryShelf):
+    searches = 0  # of a key's past
+
+    def scan(self, start, end, reverse=False):
+        self.searches += reverse
+        return super().scan(start, end, reverse)
+
+
+@pytest.mark.parametrize("changes", [100, 1500], ids=["at-once", "in-steps"])
+def test_a_page_searches_the_past_of_its_own_keys_and_of_those_that_came_or_went(changes):
+    shelf = CountingShelf()
+    store = Store(shelf)
+    for number in range(5000):
+        store.apply(Put(b"pods/%04d" % number))
+    request = Range(b"pods/", b"pods0", limit=10, revision=store.revision)
+    expected = store.range(request)
+    for number in range(changes):
+        store.apply(Put(b"pods/%04d" % (number + 100), b"new"))
+        store.apply(DeleteRange(b"other") if number % 2 else Put(b"other%d" % number))
+    for command in (Put(b"pods/0003", b"new"), DeleteRange(b"pods/4000"), Put(b"pods/4001+")):
+        store.apply(command)
+    assert store.is_long(request) == (changes > 100)
+    page = finish(store.range_in_steps(request)) if changes > 100 else store.range(request)
+    assert (page.kvs, page.count) == (expected.kvs, 5000)
+    assert shelf.searches == 3
+
+
+def test_keys_that_came_or_went_are_searched_in_steps_while_more_do():
+    shelf = CountingShelf()
+    store = Store(shelf)
+    keys = [b"%04d" % number for number in range(9000)]
+    for key in keys:
+        store.apply(Put(key))
+    request = Range(b"0", b"\0", limit=10, revision=store.revision)
+    expected = store.range(request)
+    for key in keys[:3000]:
+        store.apply(Put(key, b"new"))
+    store.apply(DeleteRange(b"3000", b"5000"))
+    steps, searched = store.range_in_steps(request), 0
+    for number in range(30):
+        try:
+            next(steps)
+        except StopIteration as end:
+            page = end.value
+            break
+        assert shelf.searches - searched <= KEYS_PER_STEP
+        store.apply(DeleteRange(keys[100 * number], keys[100 * number + 100]))
+        searched = shelf.searches
+    else:
+        pytest.fail("it does not end")
+    assert (page.kvs, page.count) == (expected.kvs, 9000)
