@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 from hpack import Decoder
@@ -15,6 +16,7 @@ from etcdshim.http2.frames import DATA, END_HEADERS, END_STREAM, HEADERS, RST_ST
 from etcdshim.http2.hpack import encode
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
+from etcdshim.monitoring.metrics import CallCollector
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.burst import BurstCalls
@@ -418,3 +420,24 @@ async def test_other_backends_serve_them_too(lacks):
     ends = await client.settle()
     kvs = [pb.RangeResponse.FromString(ends[stream][2][5:]).kvs[0] for stream in streams[3:]]
     assert [kv.mod_revision for kv in kvs] == [revision_of(ends[each]) for each in streams[:3]]
+
+
+async def test_metrics_count_each_as_handled_once_it_is_answered():
+    def handled():
+        return sum(
+            sample.value
+            for metric in CallCollector(
+                client.app, SimpleNamespace(health_checks=Counter())
+            ).collect()
+            for sample in metric.samples
+            if sample.name == "grpc_server_handled_total" and sample.labels["grpc_method"] == "Put"
+        )
+
+    client = Client()
+    await client.known()
+    before = handled()
+    client.call(*[put(b"k")] * 4)
+    assert client.backend.bursts[PUT] == 4
+    assert handled() == before
+    await client.settle()
+    assert handled() == before + 4
