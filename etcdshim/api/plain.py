@@ -39,6 +39,7 @@ from racos.varint import SHORT, last_number, varint
 _KEY, _VALUE, _LEASE = 0x0A, 0x12, 0x18  # tags of a put's fields; a get's key has the first
 _new: Final = tuple.__new__  # of a command, without a Python function in between
 _NOTHING_ELSE: Final = Range(b"")[1:]
+_SERIALIZABLE: Final = b"\x38\x01"  # the field behind a get's key
 _KVS_TAG: Final = b"\x12"
 _ONE_KEY: Final = b"\x20\x01"  # a count of 1
 
@@ -121,11 +122,17 @@ class PlainCalls:
         return True
 
     def range(self, call: UnaryCall) -> bool:
-        if self._gate.accounts.enabled or call.rest or not is_get(call.message):
+        if self._gate.accounts.enabled or call.rest:
+            return False
+        waits = is_get(call.message)
+        if not (waits or is_serializable_get(call.message)):
             return False
         check_call(call, self._backend)
         call.answer = self._answer_get
-        self._backend.read(call)
+        if waits:
+            self._backend.read(call)
+        else:
+            call.set_result(None)
         return True
 
     def puts(self, burst: Burst) -> bool:
@@ -147,11 +154,18 @@ class PlainCalls:
         return True
 
     def gets(self, burst: Burst) -> bool:
-        if self._gate.accounts.enabled or not all(map(is_get, burst.messages)):
+        """Serializable ones do not wait with others: a mix is no burst."""
+        if self._gate.accounts.enabled:
+            return False
+        waits = all(map(is_get, burst.messages))
+        if not (waits or all(map(is_serializable_get, burst.messages))):
             return False
         check_call(burst, self._backend)
         burst.answers, burst.answer, burst.share = self._answer_gets, self._answer_get, _get_at
-        self._backend.read_all(burst.count, burst)
+        if waits:
+            self._backend.read_all(burst.count, burst)
+        else:
+            burst.set_result(None)
         return True
 
     def _answer_puts(self, burst: Burst, first: PutResult) -> Sequence[bytes]:
@@ -160,7 +174,7 @@ class PlainCalls:
     def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
         if self._gate.accounts.enabled:
             return [None] * burst.count
-        kvs = self._backend.present([message[2:] for message in burst.messages])
+        kvs = self._backend.present([get[2 : 2 + get[1]] for get in burst.messages])
         header = self._headers.now()
         missing = frame(header)
         found = iter(messages([kv for kv in kvs if kv is not None], self._backend.cached))
@@ -217,7 +231,7 @@ class PlainCalls:
         return frame(self._responses.txn(result, loaded).SerializeToString())
 
     def _answer_get(self, call: UnaryCall, outcome: Any) -> Answer | Coroutine[Any, Any, Answer]:
-        """All that was acknowledged before the call is applied here."""
+        """All that the call must see is applied here."""
         if outcome is not None:
             raise _failure(outcome)
         if self._gate.accounts.enabled:
@@ -235,7 +249,7 @@ class PlainCalls:
 
     async def _get_by_user(self, call: UnaryCall) -> Answer:
         try:
-            await self._access.admit(Range(call.message[2:]), call)
+            await self._access.admit(Range(_key_of(call.message)), call)
         except BackendFailure as failure:
             raise translate(failure) from failure
         answer = self._get(call)
@@ -243,7 +257,7 @@ class PlainCalls:
 
     def _get(self, call: UnaryCall) -> Answer | Coroutine[Any, Any, Answer]:
         try:
-            result = self._backend.range(_new(Range, (call.message[2:], *_NOTHING_ELSE)))
+            result = self._backend.range(_new(Range, (_key_of(call.message), *_NOTHING_ELSE)))
         except BackendFailure as failure:
             raise translate(failure) from failure
         if not result.kvs:
@@ -335,3 +349,12 @@ def is_get(message: bytes) -> bool:
     """Whether a RangeRequest is a key, shorter than 128 bytes, and nothing else."""
     size = len(message) - 2
     return 0 < size < 0x80 and message[0] == _KEY and message[1] == size
+
+
+def is_serializable_get(message: bytes) -> bool:
+    """As `is_get`, of one that also says that it is serializable."""
+    return message.endswith(_SERIALIZABLE) and is_get(message[: -len(_SERIALIZABLE)])
+
+
+def _key_of(get: bytes) -> bytes:
+    return get[2 : 2 + get[1]]

@@ -99,9 +99,10 @@ class UnaryCall(Call):
                     self.rest = body[1:]
                 plain = route.plain
                 if plain is not None and (plain(self) or (self._join() and plain(self))):
-                    if not self._is_over:
-                        calls.overseer.enter(self)
-                    return not self._is_over
+                    if self._is_over and self._handler is None:
+                        return False
+                    calls.overseer.enter(self)
+                    return True
                 self._join()
                 message = self.message
         except Exception as failure:  # a supervisor, as that of the handler

@@ -184,11 +184,12 @@ def drawn(chance):
         return chance.choice(others) if chance.random() < 0.012 else usual
 
     calls, reads = [], chance.choice([0, 0.5, 1])
-    timeout = chance.random() < 0.3
+    timeout, stale = chance.random() < 0.3, chance.random() < 0.25
     for _ in range(chance.randrange(1, 14)):
         key = mostly(chance.choice([b"a", b"b", b"c", b"none", b"large"]), b"", b"k" * 200)
         if chance.random() < reads:
-            request = mostly(get(key), get(key, serializable=True), get(key, range_end=b"d"))
+            others = get(key, serializable=not stale), get(key, range_end=b"d")
+            request = mostly(get(key, serializable=stale), *others)
         else:
             key = b"d" if key in (b"none", b"large") else key
             value = chance.randbytes(chance.choice([1, 130, 1001, 1002, 4095, 5001, 5002]))
@@ -221,7 +222,7 @@ async def conversation(seed, calls):
 @pytest.mark.slow
 async def test_each_ends_as_if_it_had_come_alone():
     bursts = Counter()
-    for seed in range(120):
+    for seed in range(150):
         together, taken = await conversation(seed, BurstCalls)
         alone, none = await conversation(seed, UnaryCalls)
         assert together == alone, seed
@@ -244,6 +245,38 @@ async def test_writes_of_one_read_keep_their_order():
     assert [len(commands) for commands, _ in client.backend.writes] == [1, 3, 1, 3]
     ends = await client.settle()
     assert revision_of(ends[streams[-1]]) == revision_of(ends[streams[0]]) + 6
+
+
+@pytest.mark.parametrize("count", [1, 5])
+@pytest.mark.parametrize("key", [b"k", b"k\x38\x01"], ids=["usual", "ends-like-the-flag"])
+async def test_only_serializable_gets_wait_for_no_barrier(key, count):
+    client = Client()
+    await client.known()
+    client.backend.do(Put(key, b"v"))
+    waiting = client.call(*[get(key)] * count)
+    at_once = client.call(*[get(key, serializable=True)] * count)
+    assert list(client.ends()) == at_once
+    mixed = client.call(get(key, serializable=True), get(key), get(key, serializable=True))
+    assert list(client.ends()) == at_once + mixed[::2]
+    ends = await client.settle()
+    assert {ends[stream] for stream in waiting + at_once + mixed} == {ends[waiting[0]]}
+    assert pb.RangeResponse.FromString(ends[at_once[0]][2][5:]).kvs[0].key == key
+    assert client.open_calls == 0
+
+
+@pytest.mark.parametrize("count", [1, 5])
+async def test_a_serializable_get_that_waits_for_its_value_has_a_deadline(count):
+    client, soon = Client(), [(b"grpc-timeout", b"20m")]
+    await client.known((b"grpc-timeout", b"9S"))
+    client.backend.do(Put(b"k", bytes(2000)))
+    client.backend.load = lambda _values: asyncio.get_running_loop().create_future()
+    streams = client.call(*[(get(b"k", serializable=True), soon)] * count)
+    assert client.open_calls == count
+    async with asyncio.timeout(5):
+        while len(client.ends()) < count:  # noqa: ASYNC110 (nothing tells of it)
+            await asyncio.sleep(0.005)
+    assert client.ends() == dict.fromkeys(streams, ("4", "context deadline exceeded", 0))
+    assert client.open_calls == 0
 
 
 async def test_a_client_that_leaves_takes_no_other_with_it():
@@ -327,6 +360,7 @@ async def test_a_state_that_is_not_proven_is_not_shown():
     await client.known()
     client.backend.range = client.backend.present = refuse
     streams = client.call(*[get(b"known")] * 3)
+    streams += client.call(*[get(b"known", serializable=True)] * 3)
     assert await client.settle() == dict.fromkeys(streams, ("14", "etcdserver: no leader", 0))
 
 
@@ -350,6 +384,7 @@ async def test_nobody_is_served_unasked_once_callers_are_asked_who_they_are():
         client.backend.do(command).result()
     client.backend.do(AuthSwitch(True)).result()
     streams += client.call(*[put(b"k")] * 3, *[get(b"known")] * 3)
+    streams += client.call(*[get(b"known", serializable=True)] * 3)
     assert client.backend.bursts == {PUT: 3, RANGE: 3}
     assert await client.settle() == dict.fromkeys(
         streams, ("3", "etcdserver: user name is empty", 0)

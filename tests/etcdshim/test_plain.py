@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from etcdshim.api.convert import to_put, to_txn
-from etcdshim.api.plain import is_get, read_put
+from etcdshim.api.plain import is_get, is_serializable_get, read_put
 from etcdshim.api.plain_txn import read_txn
 from etcdshim.api.services import Services
 from etcdshim.http2.head import Head
@@ -149,6 +149,9 @@ def test_a_put_in_parts_is_the_same(message: bytes, first: int, size: int) -> No
 def test_a_get_is_a_key_and_nothing_else(message: bytes) -> None:
     if is_get(message):
         assert pb.RangeRequest.FromString(message) == pb.RangeRequest(key=message[2:])
+    if is_serializable_get(message):
+        expected = pb.RangeRequest(key=message[2:-2], serializable=True)
+        assert pb.RangeRequest.FromString(message) == expected
 
 
 @pytest.mark.parametrize("size", [1, 127, 128, 16383, 16384, 1 << 20])
