@@ -9,7 +9,8 @@ ordinary code there: then nothing was done here.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any, Final
+from itertools import repeat
+from typing import Any, Final, NamedTuple
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
@@ -39,35 +40,31 @@ from racos.varint import SHORT, last_number, varint
 _KEY, _VALUE, _LEASE = 0x0A, 0x12, 0x18  # tags of a put's fields; a get's key has the first
 _new: Final = tuple.__new__  # of a command, without a Python function in between
 _NOTHING_ELSE: Final = Range(b"")[1:]
-_SERIALIZABLE: Final = b"\x38\x01"  # the field behind a get's key
+SERIALIZABLE: Final = b"\x38\x01"  # the field behind a get's key
 _KVS_TAG: Final = b"\x12"
 _ONE_KEY: Final = b"\x20\x01"  # a count of 1
 
 
-def plain_calls(
+class PlainRoute(NamedTuple):
+    """What `Unary.plain` and `Unary.burst` are."""
+
+    call: Callable[[UnaryCall], bool] | None = None
+    burst: Callable[[Burst], bool] | None = None
+
+
+def plain_routes(
     backend: Backend, limits: Limits, headers: Headers, access: Access | None = None
-) -> Mapping[str, Callable[[UnaryCall], bool]]:
-    """What `Unary.plain` is, by path."""
-    if not hasattr(backend, "submit") or not hasattr(backend, "read"):
-        return {}  # written for an earlier version
-    access = access or Access(backend, SimpleTokens(backend))
-    calls = PlainCalls(backend, limits, headers, access)
+) -> Mapping[str, PlainRoute]:
+    """By path. A backend that was written for an earlier version has no bursts, or none of it."""
+    if not (hasattr(backend, "submit") and hasattr(backend, "read")):
+        return {}
+    calls = PlainCalls(backend, limits, headers, access or Access(backend, SimpleTokens(backend)))
+    bursts = hasattr(backend, "submit_all") and hasattr(backend, "read_all")
     return {
-        "/etcdserverpb.KV/Put": calls.put,
-        "/etcdserverpb.KV/Range": calls.range,
-        "/etcdserverpb.KV/Txn": calls.txn,
+        "/etcdserverpb.KV/Put": PlainRoute(calls.put, calls.puts if bursts else None),
+        "/etcdserverpb.KV/Range": PlainRoute(calls.range, calls.gets if bursts else None),
+        "/etcdserverpb.KV/Txn": PlainRoute(calls.txn),
     }
-
-
-def plain_bursts(
-    backend: Backend, limits: Limits, headers: Headers, access: Access | None = None
-) -> Mapping[str, Callable[[Burst], bool]]:
-    """What `Unary.burst` is, by path."""
-    if not all(hasattr(backend, name) for name in ("submit", "read", "submit_all", "read_all")):
-        return {}  # written for an earlier version
-    access = access or Access(backend, SimpleTokens(backend))
-    calls = PlainCalls(backend, limits, headers, access)
-    return {"/etcdserverpb.KV/Put": calls.puts, "/etcdserverpb.KV/Range": calls.gets}
 
 
 class PlainCalls:
@@ -124,11 +121,12 @@ class PlainCalls:
     def range(self, call: UnaryCall) -> bool:
         if self._gate.accounts.enabled or call.rest:
             return False
-        waits = is_get(call.message)
-        if not (waits or is_serializable_get(call.message)):
+        waits = read_get(call.message)
+        key = waits or read_get(call.message, SERIALIZABLE)
+        if not key:
             return False
         check_call(call, self._backend)
-        call.answer = self._answer_get
+        call.message, call.answer = key, self._answer_get  # the key is all that is left to say
         if waits:
             self._backend.read(call)
         else:
@@ -157,10 +155,12 @@ class PlainCalls:
         """Serializable ones do not wait with others: a mix is no burst."""
         if self._gate.accounts.enabled:
             return False
-        waits = all(map(is_get, burst.messages))
-        if not (waits or all(map(is_serializable_get, burst.messages))):
+        waits = read_get(burst.messages[0])
+        keys = list(map(read_get, burst.messages, repeat(b"" if waits else SERIALIZABLE)))
+        if not all(keys):
             return False
         check_call(burst, self._backend)
+        burst.messages = keys  # as in `range`
         burst.answers, burst.answer, burst.share = self._answer_gets, self._answer_get, _get_at
         if waits:
             self._backend.read_all(burst.count, burst)
@@ -174,7 +174,7 @@ class PlainCalls:
     def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
         if self._gate.accounts.enabled:
             return [None] * burst.count
-        kvs = self._backend.present([get[2 : 2 + get[1]] for get in burst.messages])
+        kvs = self._backend.present(burst.messages)
         header = self._headers.now()
         missing = frame(header)
         found = iter(messages([kv for kv in kvs if kv is not None], self._backend.cached))
@@ -231,7 +231,7 @@ class PlainCalls:
         return frame(self._responses.txn(result, loaded).SerializeToString())
 
     def _answer_get(self, call: UnaryCall, outcome: Any) -> Answer | Coroutine[Any, Any, Answer]:
-        """All that the call must see is applied here."""
+        """All that the call must see is applied here; its message is the key."""
         if outcome is not None:
             raise _failure(outcome)
         if self._gate.accounts.enabled:
@@ -249,7 +249,7 @@ class PlainCalls:
 
     async def _get_by_user(self, call: UnaryCall) -> Answer:
         try:
-            await self._access.admit(Range(_key_of(call.message)), call)
+            await self._access.admit(Range(call.message), call)
         except BackendFailure as failure:
             raise translate(failure) from failure
         answer = self._get(call)
@@ -257,7 +257,7 @@ class PlainCalls:
 
     def _get(self, call: UnaryCall) -> Answer | Coroutine[Any, Any, Answer]:
         try:
-            result = self._backend.range(_new(Range, (_key_of(call.message), *_NOTHING_ELSE)))
+            result = self._backend.range(_new(Range, (call.message, *_NOTHING_ELSE)))
         except BackendFailure as failure:
             raise translate(failure) from failure
         if not result.kvs:
@@ -345,16 +345,17 @@ def read_put(message: bytes, rest: Sequence[bytes] = ()) -> Put | None:
     return _new(Put, (message[key:at], message[value:stop], lease, False, False, False))
 
 
-def is_get(message: bytes) -> bool:
-    """Whether a RangeRequest is a key, shorter than 128 bytes, and nothing else."""
-    size = len(message) - 2
-    return 0 < size < 0x80 and message[0] == _KEY and message[1] == size
+def read_get(message: bytes, rest: bytes = b"") -> bytes:
+    """The key of a RangeRequest that is a key, then these bytes, and nothing else.
 
-
-def is_serializable_get(message: bytes) -> bool:
-    """As `is_get`, of one that also says that it is serializable."""
-    return message.endswith(_SERIALIZABLE) and is_get(message[: -len(_SERIALIZABLE)])
-
-
-def _key_of(get: bytes) -> bytes:
-    return get[2 : 2 + get[1]]
+    Empty for any other, and if the key has 16 KiB.
+    """
+    if len(message) < 3 or message[0] != _KEY:
+        return b""
+    size, key = message[1], 2
+    if size >= 0x80:
+        size += message[2] - 1 << 7
+        key = 3
+    stop = key + size
+    is_all = size < 1 << 14 and stop <= len(message) and message[stop:] == rest
+    return message[key:stop] if is_all else b""

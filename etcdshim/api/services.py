@@ -21,7 +21,7 @@ from etcdshim.api.kv import KvService
 from etcdshim.api.large_put import PutDecoder
 from etcdshim.api.lease import LeaseService
 from etcdshim.api.maintenance import MaintenanceService
-from etcdshim.api.plain import plain_bursts, plain_calls
+from etcdshim.api.plain import PlainRoute, plain_routes
 from etcdshim.api.range_stream import RangeStreamService
 from etcdshim.api.require_leader import RequireLeader, StreamHandler
 from etcdshim.api.snapshot import SnapshotService
@@ -68,8 +68,7 @@ class Services:
         self._passwords = passwords or Passwords()
         self._kv = KvService(backend, limits, headers, access)
         self._range_stream = RangeStreamService(backend, headers, access)
-        self._plain = plain_calls(backend, limits, headers, access)
-        self._bursts = plain_bursts(backend, limits, headers, access)
+        self._plain = plain_routes(backend, limits, headers, access)
         self._watch = WatchService(backend, limits, headers, access)
         self._lease = LeaseService(backend, limits, headers, access)
         self._maintenance = MaintenanceService(backend, headers, access)
@@ -96,7 +95,7 @@ class Services:
                     table[path] = Streaming(request, handler)
                 else:
                     decoder = _DECODERS.get(path, request)
-                    plain, burst = self._plain.get(path), self._bursts.get(path)
+                    plain, burst = self._plain.get(path, PlainRoute())
                     table[path] = Unary(decoder, unary[path], plain, burst)
         return table
 

@@ -20,7 +20,7 @@ from etcdshim.accounts.options import BadTokenOption, tokens_of
 from etcdshim.accounts.passwords import Passwords
 from etcdshim.accounts.tokens import SimpleTokens, Tokens
 from etcdshim.api.header import Headers
-from etcdshim.api.plain import plain_calls
+from etcdshim.api.plain import plain_routes
 from etcdshim.api.services import Services
 from etcdshim.auto_compaction import compact_by
 from etcdshim.errors import Code
@@ -329,23 +329,23 @@ async def test_who_was_taken_before_callers_were_asked_is_asked_in_the_end() -> 
 
     server = Guarded(backend=Backend())
     access = Access(server.backend, SimpleTokens(server.backend))
-    plain = plain_calls(server.backend, Limits(), Headers(server.backend), access)
+    plain = plain_routes(server.backend, Limits(), Headers(server.backend), access)
     get, put, swap = (cast(UnaryCall, Taken()) for _ in range(3))
     put.message = b"\x0a\x01b\x12\x01v"
     compare = pb.Compare(target=pb.Compare.MOD, key=b"b", mod_revision=0)
     wanted = pb.RequestOp(request_put=pb.PutRequest(key=b"b", value=b"v"))
     swap.message = pb.TxnRequest(compare=[compare], success=[wanted]).SerializeToString()
-    assert plain["/etcdserverpb.KV/Range"](get)
-    assert plain["/etcdserverpb.KV/Put"](put)
-    assert plain["/etcdserverpb.KV/Txn"](swap)
+    assert plain["/etcdserverpb.KV/Range"].call(get)
+    assert plain["/etcdserverpb.KV/Put"].call(put)
+    assert plain["/etcdserverpb.KV/Txn"].call(swap)
     await server.set_up()
     for call, outcome in ((get, None), (put, UserEmpty()), (swap, UserEmpty())):
         answer: Any = call.answer(call, outcome)
         with pytest.raises(GrpcError, match=NOBODY):
             await answer
-    assert not plain["/etcdserverpb.KV/Range"](get)
-    assert not plain["/etcdserverpb.KV/Put"](put)
-    assert not plain["/etcdserverpb.KV/Txn"](swap)
+    assert not plain["/etcdserverpb.KV/Range"].call(get)
+    assert not plain["/etcdserverpb.KV/Put"].call(put)
+    assert not plain["/etcdserverpb.KV/Txn"].call(swap)
 
 
 async def test_members_compact_by_themselves(server: Guarded) -> None:

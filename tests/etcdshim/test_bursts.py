@@ -186,7 +186,8 @@ def drawn(chance):
     calls, reads = [], chance.choice([0, 0.5, 1])
     timeout, stale = chance.random() < 0.3, chance.random() < 0.25
     for _ in range(chance.randrange(1, 14)):
-        key = mostly(chance.choice([b"a", b"b", b"c", b"none", b"large"]), b"", b"k" * 200)
+        key = chance.choice([b"a", b"b", b"c", b"none", b"large"])
+        key = mostly(key, b"", b"k" * 200, bytes(16384))
         if chance.random() < reads:
             others = get(key, serializable=not stale), get(key, range_end=b"d")
             request = mostly(get(key, serializable=stale), *others)
@@ -248,7 +249,7 @@ async def test_writes_of_one_read_keep_their_order():
 
 
 @pytest.mark.parametrize("count", [1, 5])
-@pytest.mark.parametrize("key", [b"k", b"k\x38\x01"], ids=["usual", "ends-like-the-flag"])
+@pytest.mark.parametrize("key", [b"k", b"k\x38\x01", b"k" * 300], ids=["usual", "flag", "long"])
 async def test_only_serializable_gets_wait_for_no_barrier(key, count):
     client = Client()
     await client.known()

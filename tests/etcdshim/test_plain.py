@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from etcdshim.api.convert import to_put, to_txn
-from etcdshim.api.plain import is_get, is_serializable_get, read_put
+from etcdshim.api.plain import SERIALIZABLE, read_get, read_put
 from etcdshim.api.plain_txn import read_txn
 from etcdshim.api.services import Services
 from etcdshim.http2.head import Head
@@ -147,11 +147,23 @@ def test_a_put_in_parts_is_the_same(message: bytes, first: int, size: int) -> No
 
 @given(_damaged(_gets))
 def test_a_get_is_a_key_and_nothing_else(message: bytes) -> None:
-    if is_get(message):
-        assert pb.RangeRequest.FromString(message) == pb.RangeRequest(key=message[2:])
-    if is_serializable_get(message):
-        expected = pb.RangeRequest(key=message[2:-2], serializable=True)
-        assert pb.RangeRequest.FromString(message) == expected
+    for rest in (b"", SERIALIZABLE):
+        if key := read_get(message, rest):
+            expected = pb.RangeRequest(key=key, serializable=bool(rest))
+            assert pb.RangeRequest.FromString(message) == expected
+
+
+@pytest.mark.parametrize("rest", [b"", SERIALIZABLE])
+@pytest.mark.parametrize("size", [1, 127, 128, 300, 16383, 16384, 16500])
+def test_gets_of_keys_below_16_kib_are_plain(size, rest):
+    key = (bytes(range(256)) * 65)[:size]
+    message = pb.RangeRequest(key=key, serializable=bool(rest)).SerializeToString()
+    assert read_get(message, rest) == (key if size < 16384 else b"")
+    assert not any(read_get(message[:end], rest) for end in range(len(message)))
+
+
+def test_a_length_of_three_bytes_is_not_taken_for_one_of_two():
+    assert not read_get(b"\x0a\x80\x80" + bytes(16384))
 
 
 @pytest.mark.parametrize("size", [1, 127, 128, 16383, 16384, 1 << 20])
@@ -160,7 +172,6 @@ def test_what_clients_mostly_send_is_plain(size: int, lease: int) -> None:
     for key in (b"k", b"k" * 200):
         request = pb.PutRequest(key=key, value=b"v" * size, lease=lease)
         assert read_put(request.SerializeToString()) == to_put(request)
-    assert is_get(pb.RangeRequest(key=b"k").SerializeToString())
 
 
 def test_a_large_value_in_frames_of_16_kib_is_plain() -> None:

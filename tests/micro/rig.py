@@ -18,7 +18,7 @@ from hpack import Encoder
 
 from etcdshim.api.header import Headers
 from etcdshim.api.kv import KvService
-from etcdshim.api.plain import plain_bursts, plain_calls
+from etcdshim.api.plain import plain_routes
 from etcdshim.backend import Backend, Waiting
 from etcdshim.http2 import frames
 from etcdshim.http2.connection import Calls, Connection, Serving
@@ -74,15 +74,14 @@ class Client:
         self._encoder = Encoder()
         self._stream = 1
         headers = Headers(backend)
-        kv, plain = KvService(backend, Limits(), headers), plain_calls(backend, Limits(), headers)
-        bursts = plain_bursts(backend, Limits(), headers)
+        kv, plain = KvService(backend, Limits(), headers), plain_routes(backend, Limits(), headers)
         handlers: dict[str, tuple[Any, Callable[..., Awaitable[Any]]]] = {
             PUT: (pb.PutRequest, kv.put),
             RANGE: (pb.RangeRequest, kv.range),
             TXN: (pb.TxnRequest, kv.txn),
         }
         routes = {
-            path: Unary(kind, cast("Any", done), plain[path], bursts.get(path))
+            path: Unary(kind, cast("Any", done), *plain[path])
             for path, (kind, done) in handlers.items()
         }
         unary = calls or cast("Calls", BurstCalls(GrpcApp(routes, cast("Any", None))))
