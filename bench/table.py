@@ -111,7 +111,15 @@ def table_of(parts: Mapping[str, Comparison]) -> str:
         "the ratios of single repetitions; CPU: of all servers, microseconds per operation; "
         "client: its share of all CPU, with Racos."
     )
-    return "\n".join([text, "", _line(head), rule, *lines, "", footer(last), ""])
+    return "\n".join([text, "", _line(head), rule, *lines, "", *_methods(parts), ""])
+
+
+def _methods(parts: Mapping[str, Comparison]) -> list[str]:
+    """Parts differ in their times, and a suite may be resumed at another commit."""
+    names: dict[str, list[str]] = {}
+    for name, comparison in parts.items():
+        names.setdefault(footer(comparison), []).append(name)
+    return [f"- {', '.join(alike)}: {method}" for method, alike in names.items()]
 
 
 def _line(cells: Sequence[str]) -> str:

@@ -96,6 +96,23 @@ def test_table_names_every_version_that_was_measured() -> None:
     assert text.startswith(names)
 
 
+def test_table_says_how_each_part_was_measured() -> None:
+    usual = comparison(*of("put:256:100", 260, 200))
+    parts = {
+        "puts": usual,
+        "growth": comparison(*of("get:256:100", 260, 200), repetitions=1, windows=5, seconds=1),
+        "gets": usual,
+        "resumed": replace(usual, machine=replace(MACHINE, commit="def456")),
+    }
+    puts, growth, resumed = table_of(parts).splitlines()[-3:]
+    assert puts.startswith("- puts, gets: 2 cores")
+    assert "abc123; 3 x 2 s" in puts
+    assert growth.startswith("- growth: ")
+    assert "abc123; 1 x 5 windows of 1 s" in growth
+    assert resumed.startswith("- resumed: ")
+    assert "def456; 3 x 2 s" in resumed
+
+
 def test_table_shows_growth_and_memory() -> None:
     memory = {"memory_empty": 0.0, "memory_ready": 4e8, "memory_items": 1e6}
     small, large = (f"{GROWTH[0]},keys={keys}" for keys in ("10k", "1m"))
