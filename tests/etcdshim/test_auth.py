@@ -343,6 +343,7 @@ async def test_who_was_taken_before_callers_were_asked_is_asked_in_the_end() -> 
         answer: Any = call.answer(call, outcome)
         with pytest.raises(GrpcError, match=NOBODY):
             await answer
+    get = cast(UnaryCall, Taken())  # of one that was taken only the key is left
     assert not plain["/etcdserverpb.KV/Range"].call(get)
     assert not plain["/etcdserverpb.KV/Put"].call(put)
     assert not plain["/etcdserverpb.KV/Txn"].call(swap)

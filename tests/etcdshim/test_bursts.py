@@ -265,6 +265,22 @@ async def test_only_serializable_gets_wait_for_no_barrier(key, count):
     assert client.open_calls == 0
 
 
+@pytest.mark.parametrize("serializable", [False, True])
+@pytest.mark.parametrize("key", [b"k", b"k" * 300], ids=["usual", "long"])
+async def test_gets_need_no_handler_and_those_of_one_read_one_look(key, serializable, monkeypatch):
+    client, looks = Client(), []
+    await client.known()
+    client.backend.do(Put(key, b"v"))
+    present = client.backend.present
+    client.backend.present = lambda keys: looks.append(list(keys)) or present(keys)
+    monkeypatch.delattr("etcdshim.rpc.unary.respond")
+    request = get(key, serializable=serializable)
+    streams = client.call(request) + client.call(*[request] * 4)
+    ends = await client.settle()
+    assert [ends[stream][0] for stream in streams] == ["0"] * 5
+    assert looks == [[key] * 4]
+
+
 @pytest.mark.parametrize("count", [1, 5])
 async def test_a_serializable_get_that_waits_for_its_value_has_a_deadline(count):
     client, soon = Client(), [(b"grpc-timeout", b"20m")]
