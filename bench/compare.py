@@ -2,7 +2,7 @@
 
 Each repetition starts a fresh cluster, warms it up, measures a window, and removes it all. Where
 the cases share a cluster, it measures one case after the other in it: a store that grows is filled
-further from case to case.
+further from case to case. Or stores of different sizes have a cluster each, and take turns too.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import asyncio
 import os
 import random
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import ExitStack, closing, nullcontext
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
@@ -24,9 +25,10 @@ from .procfs import resident_bytes
 from .result import Comparison, Machine, Measurement
 from .runner import Spec
 from .scratch import data_dir
-from .systems import ETCD, RACOS, cluster_of, filesystem_of, running, version_of
+from .systems import ETCD, RACOS, cluster_of, filesystem_of, trusting, version_of
 
 _TOKENS: Final = 1 << 15
+_PORTS_PER_NODE: Final = 10  # as in `racos cluster up`
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +53,7 @@ class Plan:
     seed: int = 1
     shared: bool = False  # whether the cases of a repetition share one cluster
     windows: int = 1  # measurements of a case in a row, each a repetition of its own
+    side_by_side: bool = False  # cases share a cluster only if they have as many keys
 
     def __post_init__(self) -> None:
         if not self.cases:
@@ -151,15 +154,42 @@ def _measurements(
     if plan.endpoints:
         yield from _take_turns(plan, session, None, progress)
         return
-    home = directory / f"{session.system}-{session.repetition}"
+    stores: dict[int, list[Case]] = {}
+    for case in session.cases:
+        stores.setdefault(case.keys if plan.side_by_side else 0, []).append(case)
+    with ExitStack() as stack:
+        runs = []
+        for place, cases in enumerate(stores.values()):
+            home = directory / f"{session.system}-{session.repetition}-{place}"
+            port = plan.client_port and plan.client_port + _PORTS_PER_NODE * plan.nodes * place
+            own = session._replace(cases=tuple(cases))
+            runs.append(stack.enter_context(closing(_in_cluster(plan, own, home, port, progress))))
+        yield from _in_turns(runs)
+
+
+def _in_turns(runs: Sequence[Iterator[Measurement]]) -> Iterator[Measurement]:
+    """One of each after the other, each handed on before the next one is taken."""
+    while runs:
+        left = []
+        for run in runs:
+            if (measurement := next(run, None)) is not None:
+                left.append(run)
+                yield measurement
+        runs = left
+
+
+def _in_cluster(
+    plan: Plan, session: Session, home: Path, client_port: int, progress: Progress
+) -> Generator[Measurement, None, None]:
+    """In one that is started for them, and removed afterwards."""
     try:
         # The first case's line already shows how its cluster starts.
         _begin(plan, session, session.cases[0], progress)
         progress.note(f"starting {plan.nodes} nodes")
         cluster = cluster_of(
-            session.system, plan.nodes, home, plan.etcd, client_port=plan.client_port, tls=plan.tls
+            session.system, plan.nodes, home, plan.etcd, client_port=client_port, tls=plan.tls
         )
-        with running(cluster):
+        with cluster:
             yield from _take_turns(plan, session, cluster, progress)
     finally:
         shutil.rmtree(home, ignore_errors=True)
@@ -181,7 +211,9 @@ def _take_turns(
             if place or window or cluster is None:
                 _begin(plan, session, case, progress)
             turn = Turn(plan, session, case, cluster, filled.first_missing(case), empty, window)
-            yield asyncio.run(_measure(turn, progress))
+            with nullcontext() if cluster is None else trusting(cluster):
+                measurement = asyncio.run(_measure(turn, progress))
+            yield measurement
             filled.measured(case)
 
 

@@ -17,6 +17,7 @@ class Part(NamedTuple):
     warm_up: float = 0.6
     repetitions: int = 5
     windows: int = 1
+    side_by_side: bool = False  # a cluster for each number of keys, which take turns
 
 
 def _levels(*keys: str) -> tuple[str, ...]:
@@ -41,7 +42,7 @@ FULL: Final = (
     ),
     Part(
         "growth", _levels("10k", "1m"),
-        seconds=1.0, warm_up=0.3, repetitions=1, windows=5,
+        seconds=1.0, warm_up=0.3, repetitions=1, windows=5, side_by_side=True,
     ),
     Part("watchers", ("watch:256:3000,rate=2",), seconds=2.0, repetitions=3),
 )  # fmt: skip

@@ -50,6 +50,7 @@ def run_suite(
             cases=cases_of(part, nodes),
             shared=part.shared,
             windows=part.windows,
+            side_by_side=part.side_by_side,
             warm_up=part.warm_up,
             seconds=seconds or part.seconds,
             repetitions=repetitions or part.repetitions,

@@ -86,19 +86,25 @@ def find_etcd(named: str | None) -> None:
 
 @contextmanager
 def running(cluster: Supervisor) -> Iterator[Supervisor]:
-    """The cluster started and ready, and the certificates that it asks for where clients, those in
-    other processes too, look for them."""
-    with cluster:
-        shown = cluster.client_tls().environ()
-        before = {name: os.environ.pop(name, None) for name in shown}
-        os.environ.update(shown)
-        try:
-            yield cluster
-        finally:
-            for name, value in before.items():
-                del os.environ[name]
-                if value is not None:
-                    os.environ[name] = value
+    """The cluster started and ready, and trusted."""
+    with cluster, trusting(cluster):
+        yield cluster
+
+
+@contextmanager
+def trusting(cluster: Supervisor) -> Iterator[None]:
+    """The certificates that it asks for are where clients, those in other processes too, look for
+    them."""
+    shown = cluster.client_tls().environ()
+    before = {name: os.environ.pop(name, None) for name in shown}
+    os.environ.update(shown)
+    try:
+        yield
+    finally:
+        for name, value in before.items():
+            del os.environ[name]
+            if value is not None:
+                os.environ[name] = value
 
 
 def filesystem_of(path: Path) -> str:

@@ -16,6 +16,7 @@ from bench.suite import SUITES, Part, cases_of, read_parts
 from bench.table import table_of
 from tests.bench.test_cli import invoke
 from tests.bench.test_report import MACHINE, WORKLOAD, comparison, measurement
+from tests.cluster.standin import free_base_port
 
 
 def test_suites_hold_every_kind_of_workload() -> None:
@@ -201,3 +202,28 @@ def test_suite_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     assert len(rows_of(table, "| one |")) == 1
     assert len(rows_of(table, "| two |")) == 1
     assert table.strip() == second.stdout.strip()
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_stores_of_two_sizes_take_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each has its own keys, ports and certificates."""
+    cases = tuple(f"{case},keys={keys}" for keys in (10, 40) for case in ("get:8:2", "count:8:1"))
+    growth = next(part for part in SUITES["full"] if part.name == "growth")
+    short = growth._replace(cases=cases, seconds=0.1, warm_up=0, windows=2)
+    monkeypatch.setitem(suite.SUITES, "full", (short,))
+    first_port = free_base_port(2)
+    done = invoke("compare", "--suite=full", "--only=racos", "--nodes=1", "--tls",
+                  f"--client-port={first_port}", "--out", str(tmp_path / "out"),
+                  "--data-dir", str(tmp_path / "data"))  # fmt: skip
+    assert done.exit_code == 0, done.stderr
+    taken = read_parts(tmp_path / "out")["growth"].measurements
+    assert [(each.case.workload, each.repetition, each.case.keys) for each in taken] == [
+        (workload, window, keys)
+        for workload in ("get", "count")
+        for window in (1, 2)
+        for keys in (10, 40)
+    ]
+    assert all(each.operations and not each.errors for each in taken)
+    assert len(rows_of(done.stdout, "beside 10 keys")) == 2
+    assert not list((tmp_path / "data").rglob("*.log"))
