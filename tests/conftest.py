@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import socket
@@ -30,6 +31,13 @@ def pytest_sessionstart(session):
     connection = getattr(getattr(session.config, "failures_db", None), "sock", None)
     if worker and connection is not None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+
+def pytest_collection_finish():
+    """To look through all tests and modules for garbage stops this process for half a second, which
+    a test that is a client would take for the cluster's silence."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(autouse=bool(worker))
