@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from google.protobuf.message import Message
 
@@ -217,18 +217,17 @@ def deleted(result: DeleteResult, loaded: Loaded) -> pb.DeleteRangeResponse:
     return response
 
 
-def pieces(kvs: tuple[KeyValue, ...]) -> list[tuple[KeyValue, ...]]:
+def pieces(kvs: tuple[KeyValue, ...]) -> Iterator[tuple[KeyValue, ...]]:
     """Parts of a list that take a millisecond or two each."""
-    found, start, size = [], 0, 0
+    start = size = 0
     for place, kv in enumerate(kvs, 1):
         value = kv.value
         size += len(value) if isinstance(value, bytes) else value.length
         if place - start >= _PIECE_KEYS or size >= _PIECE_BYTES:
-            found.append(kvs[start:place])
+            yield kvs[start:place]
             start, size = place, 0
     if start < len(kvs):
-        found.append(kvs[start:])
-    return found
+        yield kvs[start:]
 
 
 class Joined(InParts):

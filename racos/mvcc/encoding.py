@@ -18,9 +18,9 @@ the keys have. `number` orders several changes of one key within one revision.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from struct import Struct, unpack_from
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from racos.mvcc.command import Alarm, CodedValue, KeyValue
 
@@ -61,6 +61,10 @@ _LEASE_KEY = Struct(">q")
 _LEASE = Struct("<qQQ")
 _ALARM_KEY = Struct(">QQ")  # member, kind
 _COUNTERS = Struct("<qqqQQQQQ")
+
+# Its revision, if that made no other change, else 0; whether it is a deletion; the key.
+NamedChange: TypeAlias = tuple[int, bool, bytes]
+_PASSED: Final[NamedChange] = (0, False, b"")  # no key is empty
 
 
 class Counters(NamedTuple):
@@ -197,6 +201,23 @@ def decode_changes(data: bytes) -> list[list[tuple[bool, bytes]]]:
             at += length
         revisions.append(changes)
     return revisions
+
+
+def walk_changes(data: bytes, first: int, wanted: int) -> Generator[NamedChange, None, int]:
+    """As `decode_changes`, one by one, as a revision may have very many; returns the revision
+    behind the last. They begin at `first`; those below `wanted` name no key."""
+    at, revision = 0, first
+    while at < len(data):
+        (count,) = _COUNT.unpack_from(data, at)
+        at += _COUNT.size
+        alone = revision if count == 1 else 0
+        for _ in range(count):
+            is_delete, length = _CHANGE.unpack_from(data, at)
+            start = at + _CHANGE.size
+            at = start + length
+            yield _PASSED if revision < wanted else (alone, is_delete == 1, data[start:at])
+        revision += 1
+    return revision
 
 
 def lease_key(id_: int) -> bytes:

@@ -7,7 +7,7 @@ the shelf, as the names of the keys each revision changed. Their versions are th
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TypeAlias
 
@@ -15,6 +15,7 @@ from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rew
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
     CHANGES,
+    NamedChange,
     after,
     changes_key,
     decode_changes,
@@ -22,6 +23,7 @@ from racos.mvcc.encoding import (
     encode_put,
     encode_record,
     revision_of_changes,
+    walk_changes,
 )
 from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.keyindex import KeyIndex
@@ -248,24 +250,31 @@ class History:
             events = self._read(revision)
         return events if len(events) < 2 else _since(revision, events)
 
-    def changed_since(self, revision: int, changes_max: int) -> set[bytes] | None:
-        """Keys changed above `revision`, or None where that takes a look at too many changes."""
-        newest = self.newest
-        if newest - revision > changes_max:
-            return None
-        changed: set[bytes] = set()
-        for later in range(revision + 1, newest + 1):
-            if later >= self._first_recent:
-                entry = self._recent[later - self._first_recent]
-                if isinstance(entry, list):
-                    changed.update([key for _, key in names_of(entry)])
-                else:
-                    changed.add(entry[0])
+    def changes_since(self, revision: int) -> Iterator[NamedChange]:
+        """Those above `revision` in order, up to the one that is the newest when they end. Some
+        before them may come first, without their keys. Raises Inconsistent."""
+        revision += 1
+        while revision <= self.newest:
+            if revision < self._first_recent:
+                first, data = self._find_chunk(revision)
+                end = yield from walk_changes(data, first, revision)
+                if end <= revision:
+                    raise _unknown(revision)
+                revision = end
+                continue
+            entry = self._recent[revision - self._first_recent]
+            if isinstance(entry, list):
+                alone = revision if len(entry) == 1 else 0
+                yield from ((alone, is_delete, key) for is_delete, key in names_of(entry))
             else:
-                changed.update([key for _, key in self._names(later)])
-            if len(changed) > changes_max:
-                return None
-        return changed
+                yield revision, False, entry[0]
+            revision += 1
+
+    def has_more_changes(self, revision: int, count: int) -> bool:
+        """Whether `changes_since` has more than so many."""
+        if self.newest - revision > count:
+            return True
+        return any(islice(self.changes_since(revision), count, count + 1))
 
     def _read(self, revision: int) -> Sequence[Event]:
         """The events of a revision that is not in memory any more. Raises Inconsistent."""
@@ -287,13 +296,18 @@ class History:
         """The keys that a revision on the shelf changed, in order. Raises Inconsistent."""
         first, chunk = self._chunk
         if not first <= revision < first + len(chunk):
-            found = self._shelf.scan(CHANGES, changes_key(revision + 1), reverse=True)
-            entry, data = next(found, (changes_key(0), b""))
-            first, chunk = revision_of_changes(entry), decode_changes(data)
+            first, data = self._find_chunk(revision)
+            chunk = decode_changes(data)
             if revision >= first + len(chunk):
-                raise Inconsistent(f"history of revision {revision}: nothing says what changed")
+                raise _unknown(revision)
             self._chunk = (first, chunk)
         return chunk[revision - first]
+
+    def _find_chunk(self, revision: int) -> tuple[int, bytes]:
+        """The shelf's entry that has this revision, if any has, and the first one in it."""
+        found = self._shelf.scan(CHANGES, changes_key(revision + 1), reverse=True)
+        entry, data = next(found, (changes_key(0), b""))
+        return revision_of_changes(entry), data
 
     def _shorten(self) -> None:
         """Forget at least the oldest quarter of what the shelf has as well."""
@@ -322,6 +336,10 @@ def drop_changes(shelf: Shelf, below: int, entries_max: int) -> bool:
             shelf.delete(before)
         before = entry
     return next(found, None) is None
+
+
+def _unknown(revision: int) -> Inconsistent:
+    return Inconsistent(f"history of revision {revision}: nothing says what changed")
 
 
 def _since(revision: int, events: Sequence[Event]) -> Sequence[Event]:

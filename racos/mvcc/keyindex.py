@@ -383,13 +383,15 @@ class KeyIndex:
         return [kv or self._live(name) for name, kv in zip(names, found, strict=True)]
 
     def fetch_at(
-        self, names: Sequence[bytes], revision: int, known: Mapping[bytes, KeyValue | None]
+        self, names: Sequence[bytes], revision: int, gone: Container[bytes] = ()
     ) -> list[KeyValue]:
-        """As `fetch`, of keys that were live at `revision`, and as they were then; those `known`
-        need not be looked up."""
+        """As `fetch`, of keys that were live at `revision`, and as they were then; those known to
+        be `gone` are looked for in the past alone."""
+        live = list(filterfalse(gone.__contains__, names))
+        present = dict(zip(live, self._records.neighbours(live), strict=True))
         kvs: list[KeyValue] = []
-        for name, present in zip(names, self._records.neighbours(names), strict=True):
-            kv = known.get(name) or present
+        for name in names:
+            kv = present.get(name)
             if kv is None or kv.mod_revision > revision:
                 kv = self.at(name, revision)
             assert kv is not None, "the key was live then, and nothing since was dropped"
@@ -458,10 +460,7 @@ class KeyIndex:
                     if last is not None:
                         past[name] = last
                 yield
-        for name, kv in past.items():
-            if name not in live or live[name].mod_revision < kv.mod_revision:
-                live[name] = kv
-        return [live[name] for name in sorted(live) if live[name].version]
+        return (yield from _visible(live, past, entries_max))
 
     def versions(self, compact_revision: int) -> Iterator[KeyValue]:
         """Every version that is readable at or above `compact_revision`: keys in order, each key's
@@ -518,6 +517,23 @@ class KeyIndex:
         kv = self.get(name)
         assert kv is not None, "the order names live keys only"
         return kv
+
+
+def _visible(
+    live: Mapping[bytes, KeyValue], past: Mapping[bytes, KeyValue], keys_max: int
+) -> Steps[list[KeyValue]]:
+    """Of each key the newer version, unless it is a tombstone. Both are in key order."""
+    kvs: list[KeyValue] = []
+    names = map(itemgetter(0), groupby(merge(live, past)))
+    while part := list(islice(names, keys_max)):
+        for name in part:
+            kv = live.get(name) or past[name]
+            if name in past and kv.mod_revision < past[name].mod_revision:
+                kv = past[name]
+            if kv.version:
+                kvs.append(kv)
+        yield
+    return kvs
 
 
 def _readable(versions: list[KeyValue], compact_revision: int) -> list[KeyValue]:

@@ -6,31 +6,35 @@ written since, the one before. The store drops no version that such a reader may
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Container, Iterator
+from typing import Final, TypeVar
 
 from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
-from racos.mvcc.ranges import arrange, fetch_window, presort
-from racos.mvcc.rewind import RewoundRange, born_or_dead
+from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
+from racos.mvcc.rewind import rewind
+from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
 
 __all__ = ["KEYS_PER_STEP", "evaluate_in_steps", "is_long", "load_in_steps"]
 
-KEYS_PER_STEP: Final = 512  # a millisecond or less
 _LOADED_PER_STEP: Final = 4096
 
+T = TypeVar("T")
 
-def is_long(index: KeyIndex, request: Range, changes: int) -> bool:
-    """Whether to answer in steps. `changes`: revisions between the one asked for and the newest."""
+
+def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
+    """Whether to answer in steps. `at` is as for `ranges.evaluate`."""
     if not request.range_end:
         return False
     if not index.order.reaches(request.range_end):
         return True
     first, last = index.order.span(request.key, request.range_end)
     start, stop = fetch_window(request, first, last)
-    return max(stop - start, changes) > KEYS_PER_STEP
+    if stop - start > KEYS_PER_STEP:
+        return True
+    return at > 0 and history.has_more_changes(at, KEYS_PER_STEP)
 
 
 def evaluate_in_steps(
@@ -38,21 +42,12 @@ def evaluate_in_steps(
 ) -> Steps[RangeResult]:
     """As `ranges.evaluate`; `current` is the newest revision if `at`, the one to read, is 0."""
     if at:
-        count, names, known = yield from _past(index, request, at, history)
+        count, parts = yield from _past(index, request, at, history)
     else:
         first, last = index.order.span(request.key, request.range_end)
-        count, known = last - first, {}
         names = list(index.order.names(*fetch_window(request, first, last)))
-    if request.count_only:
-        return RangeResult(current, (), count, False)
-    kvs: list[KeyValue] = []
-    for start in range(0, len(names), KEYS_PER_STEP):
-        some = names[start : start + KEYS_PER_STEP]
-        kvs += index.fetch_at(some, at or current, known)
-        yield
-    for _ in presort(request, kvs):
-        yield
-    return arrange(request, current, count, kvs)
+        count, parts = last - first, _fetched(index, names, current)
+    return (yield from arrange_in_steps(request, current, count, parts))
 
 
 def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
@@ -64,26 +59,23 @@ def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
 
 def _past(
     index: KeyIndex, request: Range, at: int, history: History
-) -> Steps[tuple[int, Sequence[bytes], Mapping[bytes, KeyValue | None]]]:
-    """Of an old revision: how many keys, the names wanted, and the versions known by then."""
-    key, range_end = request.key, request.range_end
-    known: dict[bytes, KeyValue | None] = {}
-    unknown: dict[bytes, None] = {}  # keys that came or went, and are still to be looked up
-    seen = at  # the changes up to there
-    while True:
-        first, last = index.order.span(key, range_end)
-        changed = history.changed_since(seen, last - first)
-        if changed is None:
-            found = yield from index.scan_in_steps(key, range_end, at, KEYS_PER_STEP)
-            start, stop = fetch_window(request, 0, len(found))
-            return len(found), [kv.key for kv in found[start:stop]], {kv.key: kv for kv in found}
-        seen = history.newest
-        fresh = born_or_dead(index, key, range_end, at, changed.difference(known))
-        unknown.update(dict.fromkeys(fresh))
-        for _ in range(min(len(unknown), KEYS_PER_STEP)):
-            name, _ = unknown.popitem()
-            known[name] = index.at(name, at)
-        if not unknown:
-            past = RewoundRange(index, key, range_end, at, known, known)
-            return past.count, past.names(*fetch_window(request, 0, past.count)), known
-        yield
+) -> Steps[tuple[int, Iterator[list[KeyValue]]]]:
+    """Of an old revision: how many keys, and the versions wanted."""
+    past = yield from rewind(index, history, request, at, KEYS_PER_STEP)
+    if past is None:
+        kvs = yield from index.scan_in_steps(request.key, request.range_end, at, KEYS_PER_STEP)
+        return len(kvs), _parts(kvs, *fetch_window(request, 0, len(kvs)))
+    count = past.count
+    return count, _fetched(index, past.names(*fetch_window(request, 0, count)), at, past.gone)
+
+
+def _fetched(
+    index: KeyIndex, names: list[bytes], revision: int, gone: Container[bytes] = ()
+) -> Iterator[list[KeyValue]]:
+    """Each part when it is asked for."""
+    return (index.fetch_at(some, revision, gone) for some in _parts(names, 0, len(names)))
+
+
+def _parts(items: list[T], start: int, stop: int) -> Iterator[list[T]]:
+    for at in range(start, stop, KEYS_PER_STEP):
+        yield items[at : min(at + KEYS_PER_STEP, stop)]

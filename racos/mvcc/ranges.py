@@ -8,23 +8,24 @@ order first, and sorts only those.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from operator import itemgetter
-from typing import Any
+from typing import Any, Final
 
 from racos.mvcc.command import KeyValue, Range, RangeResult, SortOrder, SortTarget
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
-from racos.mvcc.rewind import RewoundRange
+from racos.mvcc.rewind import rewind
+from racos.mvcc.steps import finish as all_at_once
 
-_SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
+SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
     SortTarget.VERSION: itemgetter(KeyValue._fields.index("version")),
     SortTarget.CREATE: itemgetter(KeyValue._fields.index("create_revision")),
     SortTarget.MOD: itemgetter(KeyValue._fields.index("mod_revision")),
     SortTarget.VALUE: itemgetter(KeyValue._fields.index("value")),
 }
 
-_SORTED_PER_STEP = 4096
+KEYS_PER_STEP: Final = 512  # a millisecond or less
 
 
 def evaluate(
@@ -69,20 +70,17 @@ def _evaluate_key(index: KeyIndex, request: Range, current: int, at: int) -> Ran
     if request.count_only or not _passes(request, kv):
         return RangeResult(current, (), 1, False)
     if request.keys_only:
-        kv = _without_value(kv)
+        kv = without_value(kv)
     return tuple.__new__(RangeResult, (current, (kv,), 1, False, None))  # no call of Python
 
 
 def _fetch_past(
     index: KeyIndex, request: Range, at: int, history: History | None
 ) -> tuple[int, list[KeyValue]]:
-    """Count at an old revision, and the versions fetched: by undoing changes if they are fewer than
-    the keys to scan."""
+    """Count at an old revision, and the versions fetched."""
     if history is not None:
-        first, last = index.order.span(request.key, request.range_end)
-        changed = history.changed_since(at, last - first)
-        if changed is not None:
-            past = RewoundRange(index, request.key, request.range_end, at, changed)
+        past = all_at_once(rewind(index, history, request, at, KEYS_PER_STEP))
+        if past is not None:
             return past.count, past.slice(*fetch_window(request, 0, past.count))
     kvs = index.scan(request.key, request.range_end, at)
     start, stop = fetch_window(request, 0, len(kvs))
@@ -108,23 +106,15 @@ def fetch_window(request: Range, first: int, last: int) -> tuple[int, int]:
 
 def arrange(request: Range, current: int, count: int, kvs: list[KeyValue]) -> RangeResult:
     """Filter, sort and cut what was fetched in key order."""
-    if _is_filtered(request):
-        kvs = [kv for kv in kvs if _passes(request, kv)]
+    kvs = filtered(request, kvs)
     if _has_coded_order(request, kvs):
         return RangeResult(current, tuple(kvs), count, False, request)
     return _cut(request, current, count, _sort(request, kvs))
 
 
-def presort(request: Range, kvs: list[KeyValue]) -> Iterator[None]:
-    """Sort parts of what was fetched, in steps, so that sorting all of it is quick."""
-    sort_key = _SORT_KEYS.get(request.sort_target)
-    if sort_key is None or _has_coded_order(request, kvs):
-        return
-    for start in range(0, len(kvs), _SORTED_PER_STEP):
-        part = kvs[start : start + _SORTED_PER_STEP]
-        part.sort(key=sort_key, reverse=request.sort_order == SortOrder.DESCEND)
-        kvs[start : start + _SORTED_PER_STEP] = part
-        yield
+def filtered(request: Range, kvs: list[KeyValue]) -> list[KeyValue]:
+    """Those that the revision filters keep."""
+    return [kv for kv in kvs if _passes(request, kv)] if _is_filtered(request) else kvs
 
 
 def _has_coded_order(request: Range, kvs: Sequence[KeyValue]) -> bool:
@@ -139,7 +129,7 @@ def _has_coded_order(request: Range, kvs: Sequence[KeyValue]) -> bool:
 def _sort(request: Range, kvs: list[KeyValue]) -> list[KeyValue]:
     """Order `kvs`, which are in key order, in place. A target not known counts as KEY."""
     descending = request.sort_order == SortOrder.DESCEND
-    sort_key = _SORT_KEYS.get(request.sort_target)
+    sort_key = SORT_KEYS.get(request.sort_target)
     if sort_key is not None:
         kvs.sort(key=sort_key, reverse=descending)
     elif descending:
@@ -152,7 +142,7 @@ def _cut(request: Range, current: int, count: int, kvs: list[KeyValue]) -> Range
     if more:
         kvs = kvs[: request.limit]
     if request.keys_only:
-        kvs = [_without_value(kv) for kv in kvs]
+        kvs = [without_value(kv) for kv in kvs]
     return RangeResult(current, tuple(kvs), count, more)
 
 
@@ -176,5 +166,5 @@ def _passes(request: Range, kv: KeyValue) -> bool:
     )
 
 
-def _without_value(kv: KeyValue) -> KeyValue:
+def without_value(kv: KeyValue) -> KeyValue:
     return KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease)

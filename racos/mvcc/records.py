@@ -12,7 +12,7 @@ that is replaced gives its bytes back, so a few keys that change all the time pu
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import filterfalse
+from itertools import filterfalse, islice
 from typing import TypeAlias
 
 from racos.mvcc.command import KeyValue
@@ -120,26 +120,33 @@ class Records:
                     cache.pop(key, None)
 
     def neighbours(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
-        """As `peek`, of keys in order with few other live ones between them. None also for up to
-        `FEW` that are on the shelf alone."""
+        """As `peek`, of keys in order, mostly with few other live ones between them. None also for
+        up to `FEW` that are on the shelf alone."""
         young, old = self._young.get, self._old.get
         sample = [young(key) or old(key) for key in keys[::_SAMPLED]]
         if len(keys) > _SAMPLED and 2 * sample.count(None) > len(sample):
-            return self._scan(keys)  # which passes by the others anyway
+            return self._scan(keys, len(keys))  # which passes by the others anyway
         kvs = self._all_read(keys, [young(key) or old(key) for key in keys])
         missing = [index for index, kv in enumerate(kvs) if kv is None]
         if len(missing) > FEW:
-            for index, kv in zip(missing, self._scan([keys[at] for at in missing]), strict=True):
+            found = self._scan([keys[at] for at in missing], len(keys))
+            for index, kv in zip(missing, found, strict=True):
                 kvs[index] = kv
         return kvs
 
-    def _scan(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
-        """What the shelf has of keys in order."""
-        entries = list(self._shelf.scan(LIVE + keys[0], LIVE + keys[-1] + b"\x00"))
+    def _scan(self, keys: Sequence[bytes], expected: int) -> Sequence[KeyValue | None]:
+        """What the shelf has of keys in order. If it has far more than `expected` from the first to
+        the last, as when many came since a list began, they are looked up instead."""
+        found = self._shelf.scan(LIVE + keys[0], LIVE + keys[-1] + b"\x00")
+        entries_max = 2 * expected
+        entries = list(islice(found, entries_max))
         if len(entries) == len(keys) and [entry[1:] for entry, _ in entries] == keys:
             return decode_records(keys, [data for _, data in entries])
-        stored = dict(entries).get
-        return [decode_record(key, data) if (data := stored(LIVE + key)) else None for key in keys]
+        names = [LIVE + key for key in keys]
+        are_apart = len(entries) == entries_max
+        stored = self._shelf.many(names) if are_apart else map(dict(entries).get, names)
+        pairs = zip(keys, stored, strict=True)
+        return [decode_record(key, data) if data else None for key, data in pairs]
 
     def _all_read(
         self, keys: Sequence[bytes], versions: Sequence[Version | None]

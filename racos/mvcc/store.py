@@ -344,8 +344,8 @@ class Store:
     def is_long(self, request: Range) -> bool:
         """Whether `range` may take long, so that `range_in_steps` is better."""
         wanted = request.revision
-        changes = self.revision - wanted if 0 < wanted < self.revision else 0
-        return is_long(self._index, request, changes)
+        at = wanted if self.compact_revision <= wanted < self.revision else 0
+        return is_long(self._index, request, at, self._history)
 
     def range_in_steps(self, request: Range) -> Steps[RangeResult]:
         """As `range`, of one moment though it takes time. Close it if it is not gone through."""
@@ -396,7 +396,7 @@ class Store:
             assert isinstance(operation, Range)
             wanted = operation.revision if 0 < operation.revision < moment else moment
             at = wanted if wanted < self.revision else 0
-            if is_long(self._index, operation, self.revision - wanted):
+            if is_long(self._index, operation, at, self._history):
                 steps = evaluate_in_steps(self._index, operation, moment, at, self._history)
                 results.append((yield from steps))
             else:

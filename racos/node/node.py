@@ -365,6 +365,8 @@ class Node:
 
     def is_long(self, request: Range) -> bool:
         """Whether `range_in_steps` is to be used, so that nobody waits for it."""
+        if not self.driver.proof.proven:
+            self._check_readable()
         return self.driver.store.is_long(request)
 
     def range_in_steps(self, request: Range) -> Steps[RangeResult]:

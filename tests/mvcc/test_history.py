@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from racos.mvcc.command import DeleteRange, Put, Txn
+from racos.mvcc.command import DeleteRange, Put, Range, Txn
 from racos.mvcc.encoding import CHANGES, LIVE, PAST, after
 from racos.mvcc.errors import Inconsistent
 from racos.mvcc.store import Store
@@ -35,6 +35,11 @@ def test_a_history_with_holes_is_an_error_that_says_where(
     with pytest.raises(Inconsistent) as caught:
         list(store.history(revision, revision))
     assert str(caught.value) == complaint
+
+
+def test_so_it_is_for_a_list_at_an_old_revision() -> None:
+    with pytest.raises(Inconsistent, match="history of revision 3: nothing says what changed"):
+        reopened_without(CHANGES).range(Range(b"a", b"z", revision=2))
 
 
 @pytest.mark.parametrize("recent_bytes", [1 << 20, 0])

@@ -6,19 +6,22 @@ import random
 
 import pytest
 
-from racos.mvcc import longrange
+from racos.mvcc import longrange, selection
 from racos.mvcc.command import Compact, DeleteRange, Put, Range, RangeResult, Txn
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import Steps
 from racos.mvcc.store import Store
+from tests.mvcc.coded import coded, plain_result
 
 KEYS = 60
 
 
 def write(store: Store, rng: random.Random) -> None:
     key = b"%02d" % rng.randrange(KEYS)
-    put = Put(key, rng.randbytes(2))
-    store.apply(rng.choice((put, put, put, DeleteRange(key), Txn((), (put, DeleteRange(key)), ()))))
+    value = b"%d" % rng.randrange(20)  # some are equal
+    put, delete = Put(key, coded(value) if rng.random() < 0.03 else value), DeleteRange(key)
+    several = Txn((), rng.choice(((put, delete), (delete, put), (put, delete, put))), ())
+    store.apply(rng.choice((put, put, put, delete, several)))
     if rng.random() < 0.05:
         store.apply(DeleteRange(key, b"%02d" % rng.randrange(KEYS)))
     if rng.random() < 0.2:
@@ -30,7 +33,7 @@ def a_range(rng: random.Random, store: Store) -> Range:
     return Range(
         b"%02d" % rng.randrange(KEYS // 2),
         pick((b"\0", b"%02d" % rng.randrange(KEYS))),
-        pick((0, 0, 7, 30)),
+        pick((0, 0, 1, 7, 30, 2**63 - 1)),
         pick((0, rng.randint(max(1, store.compact_revision), store.revision))),
         rng.randrange(3),
         rng.randrange(5),
@@ -58,14 +61,32 @@ def finish(steps: Steps[RangeResult], store: Store, rng: random.Random) -> Range
 @pytest.mark.parametrize("seed", range(12))
 def test_the_answer_is_of_one_moment(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(longrange, "KEYS_PER_STEP", 5)
+    monkeypatch.setattr(selection, "KEYS_PER_STEP", 5)
+    monkeypatch.setattr(selection, "_RUN_MAX", 8)
     rng = random.Random(seed)
     store = Store(MemoryShelf(), cache_bytes=4000, recent_bytes=5000)
-    for _ in range(60):
+    for _ in range(150):
         for _ in range(rng.choice((1, 10, 60))):
             write(store, rng)
         request = a_range(rng, store)
         expected = store.range(request)
-        assert finish(store.range_in_steps(request), store, rng) == expected, request
+        found = finish(store.range_in_steps(request), store, rng)
+        assert plain_result(found) == plain_result(expected), request
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_an_old_revision_is_as_it_was_seen_then(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(longrange, "KEYS_PER_STEP", 5)
+    rng = random.Random(seed)
+    store = Store(MemoryShelf(), cache_bytes=4000, recent_bytes=5000)
+    for _ in range(60):
+        request = a_range(rng, store)._replace(revision=store.revision)
+        expected = plain_result(store.range(request))
+        for _ in range(rng.choice((1, 10, 60, 200))):
+            write(store, rng)
+        expected = expected._replace(revision=store.revision)
+        assert plain_result(store.range(request)) == expected, request
+        assert plain_result(finish(store.range_in_steps(request), store, rng)) == expected, request
 
 
 def test_compaction_waits_for_who_reads_what_it_drops_and_for_nobody_else() -> None:

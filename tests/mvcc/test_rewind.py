@@ -77,7 +77,7 @@ class CountingShelf(MemoryShelf):
 
 
 @pytest.mark.parametrize("changes", [100, 1500], ids=["at-once", "in-steps"])
-def test_a_page_searches_the_past_of_its_own_keys_and_of_those_that_came_or_went(changes):
+def test_a_page_searches_the_past_of_its_own_keys_and_where_a_change_does_not_tell(changes):
     shelf = CountingShelf()
     store = Store(shelf)
     for number in range(5000):
@@ -89,10 +89,12 @@ def test_a_page_searches_the_past_of_its_own_keys_and_of_those_that_came_or_went
         store.apply(DeleteRange(b"other") if number % 2 else Put(b"other%d" % number))
     for command in (Put(b"pods/0003", b"new"), DeleteRange(b"pods/4000"), Put(b"pods/4001+")):
         store.apply(command)
+    store.apply(Put(b"pods/4002+"))
+    store.apply(DeleteRange(b"pods/4002+"))
     assert store.is_long(request) == (changes > 100)
     page = finish(store.range_in_steps(request)) if changes > 100 else store.range(request)
     assert (page.kvs, page.count) == (expected.kvs, 5000)
-    assert shelf.searches == 3
+    assert shelf.searches == 2  # pods/0003 and pods/4002+
 
 
 def test_keys_that_came_or_went_are_searched_in_steps_while_more_do():

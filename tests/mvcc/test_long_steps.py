@@ -1,0 +1,145 @@
+"""Whatever a list asks for, and whatever was written since its revision, others wait for it only a
+moment. Work is counted in lines of Python, so a busy machine says the same as a quiet one."""
+
+from __future__ import annotations
+
+import sys
+import tracemalloc
+
+import pytest
+
+from racos.mvcc.command import DeleteRange, Puts, Range, SortOrder, SortTarget
+from racos.mvcc.steps import finish
+from racos.mvcc.store import Store
+
+KEYS = 20_000
+LINES_MAX = 40_000  # some milliseconds
+ALL = Range(b"pods/", b"pods0")
+
+
+def put(store, keys, size=8):
+    for start in range(0, len(keys), 500):
+        some = keys[start : start + 500]
+        store.put_all(Puts(some, [key[::-1].ljust(size) for key in some]))
+        store.commit()
+
+
+def names(count, pattern=b"pods/%05d"):
+    return [pattern % number for number in range(count)]
+
+
+def filled(size=8):
+    store = Store(cache_bytes=1 << 16, recent_bytes=1 << 20)
+    put(store, names(KEYS), size)
+    return store
+
+
+def served(store, request):
+    """As a member does it: the result, and the lines of the longest step."""
+    lines = [0]
+
+    def count(_frame, event, _argument):
+        lines[-1] += event == "line"
+        return count
+
+    def steps():
+        if not store.is_long(request):
+            return store.range(request)
+        return (yield from store.range_in_steps(request))
+
+    work, before = steps(), sys.gettrace()
+    sys.settrace(count)
+    try:
+        while True:
+            next(work)
+            lines.append(0)
+    except StopIteration as end:
+        return end.value, max(lines)
+    finally:
+        sys.settrace(before)
+
+
+def delete(store, key, range_end):
+    store.apply(DeleteRange(key, range_end))
+    store.commit()
+
+
+SINCE = {
+    "all rewritten": lambda store: put(store, names(KEYS)),
+    "many born": lambda store: put(store, names(KEYS, b"pods/00001/%05d")),
+    "half deleted at once": lambda store: delete(store, b"pods/10000", b"pods0"),
+    "all deleted at once": lambda store: delete(store, b"pods/", b"pods0"),
+    "far more elsewhere": lambda store: put(store, names(5 * KEYS, b"other/%06d")),
+}
+
+
+@pytest.mark.parametrize("change", SINCE.values(), ids=SINCE)
+def test_a_page_after_many_changes(change):
+    store = filled()
+    request = ALL._replace(limit=100, revision=store.revision)
+    expected = store.range(request)
+    change(store)
+    page, lines = served(store, request)
+    assert page == expected._replace(revision=store.revision)
+    assert lines < LINES_MAX
+
+
+def test_a_few_keys_with_a_long_past():
+    store = Store()
+    put(store, names(10) * (KEYS // 10))
+    request = ALL._replace(revision=store.revision)
+    expected = store.range(request)
+    put(store, names(50, b"other/%d"))
+    page, lines = served(store, request)
+    assert page.kvs == expected.kvs
+    assert lines < LINES_MAX
+
+
+LISTS = {
+    "names": ALL._replace(keys_only=True),
+    "changed lately": ALL._replace(min_mod_revision=KEYS - 5),
+    "the newest": ALL._replace(sort_target=SortTarget.MOD, sort_order=SortOrder.DESCEND, limit=5),
+    "the least": ALL._replace(sort_target=SortTarget.VALUE, sort_order=SortOrder.ASCEND, limit=1),
+}
+
+
+@pytest.fixture(scope="module")
+def large():
+    return filled(size=1000)
+
+
+@pytest.mark.parametrize(
+    "wanted",
+    [*LISTS.values(), ALL._replace(sort_target=SortTarget.VALUE, keys_only=True)],
+    ids=[*LISTS, "names by value"],
+)
+def test_a_list_of_all_keys(large, wanted):
+    result, lines = served(large, wanted)
+    assert result == large.range(wanted)
+    assert lines < LINES_MAX
+
+
+@pytest.mark.parametrize("wanted", LISTS.values(), ids=LISTS)
+def test_values_that_are_not_in_the_answer_do_not_gather(large, wanted):
+    tracemalloc.start()
+    try:
+        finish(large.range_in_steps(wanted))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < KEYS * 1000 / 3
+
+
+def test_a_list_ends_though_more_is_written_between_its_steps_than_one_undoes():
+    store = Store()
+    put(store, names(1000))
+    request = ALL._replace(limit=10, revision=store.revision)
+    expected = store.range(request)
+    others = names(1000, b"other/%d")
+    put(store, others)
+    steps = store.range_in_steps(request)
+    with pytest.raises(StopIteration) as end:  # noqa: PT012
+        for _ in range(30):
+            next(steps)
+            put(store, others)
+    assert end.value.value.kvs == expected.kvs
