@@ -216,8 +216,9 @@ class Backend(Protocol):
     def history(
         self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
     ) -> Iterable[tuple[int, Sequence[Event]]]:
-        """(revision, events in order) for each revision in [start, end] that changed a key from
-        keys[0] on and below keys[1] (b"": no end); Compacted if start is too old.
+        """(revision, events in order) for each revision in [start, end] that changed keys from
+        keys[0] on and below keys[1] (b"": no end), of those keys alone. Compacted if start is too
+        old, or if a compaction comes while the events of a large revision are gone through.
 
         start == compact_revision is allowed and yields a tombstone kept there (etcd #19179).
         """

@@ -29,9 +29,10 @@ from etcdshim.watches.events import Answer, SharedEvent, header_field, watch_id_
 from etcdshim.watches.index import Span, WatcherIndex
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
+from racos.mvcc.history import FEW_EVENTS
 
 _JUMP_REVISIONS_MAX = 10_000
-_EVENTS_PER_STEP = 512  # about a millisecond
+_EVENTS_PER_STEP = FEW_EVENTS  # about a millisecond; no more are surely at hand
 
 
 class Session(Protocol):
@@ -257,7 +258,12 @@ class Hub:
             revision, events = self._pending.popleft()
             if len(events) > _EVENTS_PER_STEP:
                 self.dispatched = revision
-                yield from self._dispatch_long(revision, events)
+                try:
+                    yield from self._dispatch_long(revision, events)
+                except Compacted:  # before anybody got it: they will learn so by themselves
+                    self._concerned.clear()
+                    for session in tuple(self._sessions):
+                        session.lose_synced(revision)
             elif len(events) == 1:
                 self._dispatch_one(revision, events[0])
                 self.dispatched = revision

@@ -83,5 +83,5 @@ def _as_changed(together: list[Named], view: View) -> list[Named]:
     by_key: dict[bytes, list[Named]] = {}
     for name in together:
         by_key.setdefault(name.key, []).append(name)
-    changes = [event.kv.key for event in view.changes(together[0].revision)]
+    changes = view.changed_keys(together[0].revision)
     return [by_key[key].pop(0) for key in changes if by_key.get(key)]

@@ -7,11 +7,11 @@ the shelf, as the names of the keys each revision changed. Their versions are th
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TypeAlias
 
-from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten
+from racos.mvcc.changes import Change, ManyEvents, Written, event_of, names_of, renamed, rewritten
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
     CHANGES,
@@ -40,6 +40,8 @@ Replaced: TypeAlias = tuple[KeyValue, KeyValue, bool]
 FIRST_WRITE = 2  # revision 1 is the empty store
 EVERY_KEY = (b"\0", b"")  # a range: from the first on, and below the second (b"": no end)
 RECENT_BYTES = 16 << 20
+FEW_EVENTS = 512  # of a revision, are made at once
+_ALL = slice(None)
 _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
 # What a compaction spares of the versions that its own revision replaced: the small objects that go
 # with a lease they share, or one as large as a request may be.
@@ -129,21 +131,61 @@ class History:
         while self._bytes > self._bytes_max:
             self._shorten()
 
-    def events(self, revision: int, compact_revision: int) -> Sequence[Event]:
-        """The changes of one revision, in order; none for revisions before the first write.
+    def events(
+        self,
+        revision: int,
+        compact_revision: int,
+        keys: tuple[bytes, bytes] = EVERY_KEY,
+        compacted: Callable[[], int] | None = None,
+    ) -> Sequence[Event]:
+        """What one revision changed in the range `keys`, in order; nothing before the first write.
 
         As in etcd, the previous version is the one before the revision: what a transaction itself
         made and then replaced is nobody's past, and what it created had none. At `compact_revision`
         there may be none: see `keeps_replaced`.
+
+        More than `FEW_EVENTS` are made when they are looked at. If a compaction may come before
+        that, `compacted` tells its revision then, and looking may raise Compacted.
         """
         if revision < FIRST_WRITE:
             return ()
+        is_bare = revision <= compact_revision and self._is_bare(revision, compact_revision)
+        if revision < self._first_recent:
+            return self._stored_events(revision, keys, compacted or (lambda: compact_revision))
+        entry = self._recent[revision - self._first_recent]
+        if not isinstance(entry, list):
+            if keys == EVERY_KEY and not is_bare:
+                return (event_of(entry, revision),)
+            entry = [entry]
+        if keys != EVERY_KEY:
+            named = zip(entry, names_of(entry), strict=True)
+            entry = [change for change, (_, key) in named if _is_within(key, keys)]
+
+        def make(part: slice) -> Sequence[Event]:
+            return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
+
+        is_long = len(entry) > FEW_EVENTS and _differ(names_of(entry))
+        return ManyEvents(len(entry), make) if is_long else make(_ALL)
+
+    def _stored_events(
+        self, revision: int, keys: tuple[bytes, bytes], compacted: Callable[[], int]
+    ) -> Sequence[Event]:
+        names = self._names(revision)
+        if keys != EVERY_KEY:
+            names = [name for name in names if _is_within(name[1], keys)]
+
+        def make(part: slice) -> Sequence[Event]:
+            is_bare = self._is_bare(revision, compacted())
+            return _told(revision, self._read(revision, names[part]), is_bare)
+
+        is_long = len(names) > FEW_EVENTS and _differ(names)
+        return ManyEvents(len(names), make) if is_long else make(_ALL)
+
+    def _is_bare(self, revision: int, compact_revision: int) -> bool:
+        """Whether its events have no previous versions. Raises Compacted."""
         if revision < compact_revision:
             raise Compacted(f"revision {revision} has been compacted")
-        events = self._events(revision)
-        if revision == compact_revision and not self.keeps_replaced(revision):
-            return tuple(Event(event.is_delete, event.kv, None) for event in events)
-        return events
+        return revision == compact_revision and not self.keeps_replaced(revision)
 
     def revisions(self, first: int, last: int, keys: tuple[bytes, bytes]) -> Sequence[int]:
         """Those of [first, last] that changed a key of the range `keys`.
@@ -220,9 +262,9 @@ class History:
         """The versions that this revision replaced; None if they are many, large, or not all there
         any more."""
         try:
-            if revision < self._first_recent and len(self._names(revision)) > _REPLACED_MAX:
+            if len(self.changed_keys(revision)) > _REPLACED_MAX:
                 return None
-            events = self._events(revision)
+            events = list(self.events(revision, 0))
         except Inconsistent:
             return None
         usage, created, found = Usage(), set[bytes](), dict[bytes, KeyValue]()
@@ -235,20 +277,14 @@ class History:
             elif kv.key not in created:
                 return None
         size = usage.inline_bytes + usage.coded_bytes
-        return (
-            found.values() if size <= _REPLACED_BYTES_MAX and len(events) <= _REPLACED_MAX else None
-        )
+        return found.values() if size <= _REPLACED_BYTES_MAX else None
 
-    def _events(self, revision: int) -> Sequence[Event]:
-        """Raises Inconsistent."""
-        if revision >= self._first_recent:
-            entry = self._recent[revision - self._first_recent]
-            if not isinstance(entry, list):
-                return (event_of(entry, revision),)
-            events: Sequence[Event] = [event_of(change, revision) for change in entry]
-        else:
-            events = self._read(revision)
-        return events if len(events) < 2 else _since(revision, events)
+    def changed_keys(self, revision: int) -> list[bytes]:
+        """Those of its events, which are not made for that. Raises Inconsistent."""
+        if revision < self._first_recent:
+            return [key for _, key in self._names(revision)]
+        entry = self._recent[revision - self._first_recent]
+        return [key for _, key in names_of(entry)] if isinstance(entry, list) else [entry[0]]
 
     def changes_since(self, revision: int) -> Iterator[NamedChange]:
         """Those above `revision` in order, up to the one that is the newest when they end. Some
@@ -276,9 +312,9 @@ class History:
             return True
         return any(islice(self.changes_since(revision), count, count + 1))
 
-    def _read(self, revision: int) -> Sequence[Event]:
-        """The events of a revision that is not in memory any more. Raises Inconsistent."""
-        names = self._names(revision)
+    def _read(self, revision: int, names: Sequence[tuple[bool, bytes]]) -> Sequence[Event]:
+        """Events of a revision that is not in memory any more: all that it has of these keys.
+        Raises Inconsistent."""
         pairs: dict[bytes, list[tuple[KeyValue, KeyValue | None]]] = {}
         for key, number in Counter(key for _, key in names).items():
             pairs[key] = self._index.changes(key, revision, number)
@@ -340,6 +376,22 @@ def drop_changes(shelf: Shelf, below: int, entries_max: int) -> bool:
 
 def _unknown(revision: int) -> Inconsistent:
     return Inconsistent(f"history of revision {revision}: nothing says what changed")
+
+
+def _is_within(key: bytes, keys: tuple[bytes, bytes]) -> bool:
+    return keys[0] <= key and (key < keys[1] or not keys[1])
+
+
+def _differ(names: Sequence[tuple[bool, bytes]]) -> bool:
+    """Whether no key was changed twice: then each event can be made by itself."""
+    return len({key for _, key in names}) == len(names)
+
+
+def _told(revision: int, events: Sequence[Event], is_bare: bool) -> Sequence[Event]:
+    """As watchers get them."""
+    if is_bare:
+        return tuple(Event(event.is_delete, event.kv, None) for event in events)
+    return events if len(events) < 2 else _since(revision, events)
 
 
 def _since(revision: int, events: Sequence[Event]) -> Sequence[Event]:

@@ -410,8 +410,8 @@ class Store:
     def history(
         self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
     ) -> Iterator[tuple[int, Sequence[Event]]]:
-        """(revision, its events in order) for each revision in [start, end] up to the newest that
-        changed a key from keys[0] on and below keys[1], where b"" is no end.
+        """(revision, events in order) for each revision in [start, end] up to the newest that
+        changed keys from keys[0] on and below keys[1], where b"" is no end; of those keys alone.
 
         Raises Compacted, at once or while iterating, when a revision is below compact_revision. At
         compact_revision itself prev_kv may be missing (see `History.keeps_replaced`).
@@ -702,7 +702,10 @@ class Store:
         self, start: int, end: int, keys: tuple[bytes, bytes]
     ) -> Iterator[tuple[int, Sequence[Event]]]:
         for revision in self._history.revisions(start, end, keys):
-            yield revision, self._history.events(revision, self.compact_revision)
+            events = self._history.events(
+                revision, self.compact_revision, keys, lambda: self.compact_revision
+            )
+            yield revision, events
 
 
 def _done(revision: int, *, is_delete: bool) -> PutResult | DeleteResult:

@@ -88,6 +88,11 @@ class View:
         assert self.first <= revision <= self.revision
         return self._history.events(revision, self.compact_revision)
 
+    def changed_keys(self, revision: int) -> list[bytes]:
+        """The keys of `changes` alone, for far less."""
+        assert self.first <= revision <= self.revision
+        return self._history.changed_keys(revision)
+
     def close(self) -> None:
         """Let compactions drop what only this view could see. May be called again."""
         if self._closed is not None:

@@ -212,6 +212,19 @@ async def test_an_observer_hears_every_word_of_every_leader(server):
         await settle()
 
 
+async def test_an_observer_hears_nothing_of_other_keys_that_change_with_the_leader(server):
+    one = await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
+    async with observing(server, b"e") as next_value:
+        assert await next_value() == b"1"
+        puts = (
+            pb.PutRequest(key=b"elsewhere", value=b"no leader"),
+            pb.PutRequest(key=one.leader.key, value=b"2", lease=0x22),
+        )
+        await server.txn(pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts]))
+        assert await next_value() == b"2"
+        await settle()
+
+
 async def test_nobody_listens_once_nobody_waits(server):
     await lock(server, b"l", 0x22)
     waiting = [asyncio.ensure_future(lock(server, b"l", lease)) for lease in (0x33, 0x11)]

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
+from etcdshim import memory_backend
 from etcdshim.api.services import Services
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
@@ -14,6 +16,7 @@ from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.watches.session import WatchSession
 from racos.mvcc.command import Put, Txn
+from racos.mvcc.store import Store
 from tests.etcdshim.fakes import Server, make_server, summary
 
 BIG = 10_000  # bytes; above the inline limit of the tests with coded values
@@ -504,3 +507,26 @@ async def test_a_revision_of_many_events_lets_others_go_on_and_comes_in_one_answ
         late = await client.next()
         assert [event.kv.key for event in late.events] == [b"%04d" % n for n in range(3000)]
         assert summary(await client.next()) == [("put", b"after", 3003)]
+
+
+@pytest.mark.parametrize("is_replay", [False, True], ids=["synced", "behind"])
+async def test_a_compaction_while_a_large_revision_is_read_from_disk_ends_the_watcher(
+    is_replay: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(memory_backend, "Store", partial(Store, recent_bytes=0))
+    server = make_server()
+    for number in range(3000):
+        await server.put(b"%04d" % number)
+    async with server.watch() as client:
+        if not is_replay:
+            await client.create(key=b"0", range_end=b"9")
+        await server.delete(b"0", b"9")
+        if is_replay:
+            await client.create(key=b"0", range_end=b"9", start_revision=3002)
+        await server.put(b"after")
+        await server.compact(3003)
+        ended = await client.next()
+        assert (ended.canceled, ended.compact_revision, len(ended.events)) == (True, 3003, 0)
+        await client.create(key=b"after")
+        await server.put(b"after")
+        assert summary(await client.next()) == [("put", b"after", 3004)]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from racos.mvcc.command import DeleteRange, Put, Range, Txn
+from racos.mvcc.command import Compact, DeleteRange, Put, Range, Txn
 from racos.mvcc.encoding import CHANGES, LIVE, PAST, after
-from racos.mvcc.errors import Inconsistent
+from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.store import Store
 
 
@@ -64,4 +64,54 @@ def test_who_wants_some_keys_only_gets_the_revisions_that_changed_one(recent_byt
     ):
         assert [revision for revision, _ in store.history(1, 99, (start, end))] == expected
     everything = dict(store.history(1, 99))
-    assert dict(store.history(3, 6, (b"b", b"b\0"))) == {each: everything[each] for each in (3, 6)}
+    of_b = {revision: list(events) for revision, events in store.history(3, 6, (b"b", b"b\0"))}
+    assert of_b == {each: list(everything[each]) for each in (3, 6)}
+    assert [event.kv.key for event in dict(store.history(4, 4, (b"b", b"")))[4]] == [b"c"]
+
+
+MANY = [b"%04d" % number for number in range(1500)]
+
+
+def with_many_deleted(recent_bytes: int) -> Store:
+    store = Store(recent_bytes=recent_bytes)
+    for command in (*[Put(key, key) for key in MANY], DeleteRange(b"0", b"9"), Put(b"later")):
+        store.apply(command)
+        store.commit()
+    return store
+
+
+@pytest.mark.parametrize("recent_bytes", [1 << 24, 0])
+def test_the_events_of_a_large_revision_are_a_sequence_like_any_other(recent_bytes: int) -> None:
+    store = with_many_deleted(recent_bytes)
+    revision = store.revision - 1
+    ((_, events),) = store.history(revision, revision)
+    listed = list(events)
+    assert [(each.kv.key, each.prev_kv.value) for each in listed] == [(key, key) for key in MANY]
+    assert (len(events), events[0], events[-1]) == (len(MANY), listed[0], listed[-1])
+    assert list(events[700:900]) == listed[700:900]
+    store.apply(Compact(revision))
+    ((_, events),) = store.history(revision, revision)
+    assert list(events) == [each._replace(prev_kv=None) for each in listed]
+
+
+def test_a_compaction_while_they_are_read_is_told() -> None:
+    store = with_many_deleted(0)
+    ((_, events),) = store.history(store.revision - 1, store.revision - 1)
+    reading = iter(events)
+    assert next(reading).prev_kv is not None
+    store.apply(Compact(store.revision))
+    while not store.compact_some(1000):
+        pass
+    with pytest.raises(Compacted):
+        list(reading)
+
+
+@pytest.mark.parametrize("recent_bytes", [1 << 24, 0])
+def test_a_large_revision_may_change_a_key_twice(recent_bytes: int) -> None:
+    store = with_many_deleted(recent_bytes)
+    store.apply(Txn((), (Put(b"later", b"1"), *map(Put, MANY), Put(b"later", b"2"))))
+    store.commit()
+    ((_, events),) = store.history(store.revision, store.revision)
+    first, *_, last = events
+    assert (first.kv.value, last.kv.value) == (b"1", b"2")
+    assert first.prev_kv.mod_revision == last.prev_kv.mod_revision == store.revision - 1

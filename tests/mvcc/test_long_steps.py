@@ -1,5 +1,6 @@
 """Whatever a list asks for, and whatever was written since its revision, others wait for it only a
-moment. Work is counted in lines of Python, so a busy machine says the same as a quiet one."""
+moment; so they do for who reads the events of a large revision. Work is counted, in lines of Python
+or searches, so a busy machine says the same as a quiet one."""
 
 from __future__ import annotations
 
@@ -11,6 +12,7 @@ import pytest
 from racos.mvcc.command import DeleteRange, Puts, Range, SortOrder, SortTarget
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
+from tests.mvcc.test_rewind import CountingShelf
 
 KEYS = 20_000
 LINES_MAX = 40_000  # some milliseconds
@@ -143,3 +145,19 @@ def test_a_list_ends_though_more_is_written_between_its_steps_than_one_undoes():
             next(steps)
             put(store, others)
     assert end.value.value.kvs == expected.kvs
+
+
+def test_the_events_of_a_large_revision_are_looked_up_when_they_are_read():
+    shelf = CountingShelf()
+    store = Store(shelf, recent_bytes=0)
+    put(store, names(3000))
+    delete(store, b"pods/", b"pods0")
+    revision, shelf.searches = store.revision, 0
+    ((_, one),) = store.history(revision, revision, (b"pods/00007", b"pods/00008"))
+    assert [event.kv.key for event in one] == [b"pods/00007"]
+    ((_, events),) = store.history(revision, revision)
+    assert next(iter(events)).kv.key == b"pods/00000"
+    view = store.view()
+    assert view.changed_keys(revision) == names(3000)
+    view.close()
+    assert shelf.searches < 100
