@@ -121,7 +121,7 @@ class Records:
 
     def neighbours(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
         """As `peek`, of keys in order, mostly with few other live ones between them. None also for
-        up to `FEW` that are on the shelf alone."""
+        those on the shelf alone that are not worth a scan: up to `FEW`, or far apart."""
         young, old = self._young.get, self._old.get
         sample = [young(key) or old(key) for key in keys[::_SAMPLED]]
         if len(keys) > _SAMPLED and 2 * sample.count(None) > len(sample):
@@ -135,18 +135,14 @@ class Records:
         return kvs
 
     def _scan(self, keys: Sequence[bytes], expected: int) -> Sequence[KeyValue | None]:
-        """What the shelf has of keys in order. If it has far more than `expected` from the first to
-        the last, as when many came since a list began, they are looked up instead."""
+        """What the shelf has of keys in order. It gives up where there are far more than `expected`
+        from the first to the last, as when many came since a list began."""
         found = self._shelf.scan(LIVE + keys[0], LIVE + keys[-1] + b"\x00")
-        entries_max = 2 * expected
-        entries = list(islice(found, entries_max))
+        entries = list(islice(found, 2 * expected))
         if len(entries) == len(keys) and [entry[1:] for entry, _ in entries] == keys:
             return decode_records(keys, [data for _, data in entries])
-        names = [LIVE + key for key in keys]
-        are_apart = len(entries) == entries_max
-        stored = self._shelf.many(names) if are_apart else map(dict(entries).get, names)
-        pairs = zip(keys, stored, strict=True)
-        return [decode_record(key, data) if data else None for key, data in pairs]
+        stored = dict(entries).get
+        return [decode_record(key, data) if (data := stored(LIVE + key)) else None for key in keys]
 
     def _all_read(
         self, keys: Sequence[bytes], versions: Sequence[Version | None]
