@@ -20,10 +20,10 @@ import time
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, TypeAlias
 
 from rocksdict import (
     BlockBasedOptions,
@@ -75,6 +75,8 @@ DAMAGED = "DAMAGED"
 _VALUE_FILES = "blob_garbage_collection_age_cutoff"  # such a part of them may be rewritten
 _first = itemgetter(0)
 
+_Change: TypeAlias = tuple[bytes, bytes | None]
+
 
 class Index:
     """A Shelf (racos.mvcc.shelf) in a directory of its own. One thread uses it.
@@ -112,8 +114,9 @@ class Index:
         # a long one, and what it changes.
         self._waiting: deque[tuple[int, bool, Changes]] = deque()
         self._committed_steps = self._written_steps = 0
-        # All that is ahead, in order; None: to be sorted again.
-        self._sorted: list[tuple[bytes, bytes | None]] | None = []
+        # The keys of the older half, the younger one and the open step in order, as far as they
+        # were there at the last scan. None of these ever loses a key.
+        self._orders: list[list[bytes]] = [[], [], []]
         self._flusher: threading.Thread | None = None
         self._compactor: threading.Thread | None = None
         self._is_closed = False
@@ -159,30 +162,31 @@ class Index:
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        ahead = self._ahead_between(start, end)
         stored = self._entries(self._iterator(), start, end, reverse)
-        return merge(stored, ahead, reverse) if ahead else stored
+        for newer in self._ahead_between(start, end, reverse):
+            stored = _overlaid(stored, newer, reverse)
+        return stored
 
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
-        ahead = self._ahead_between(start, end)
+        ahead = self._ahead_between(start, end, False)
         stored = self._keys(self._iterator(), start, end)
         if not ahead:
             return stored
-        return (key for key, _ in merge(((key, b"") for key in stored), ahead, False))
+        entries: Iterator[tuple[bytes, bytes]] = ((key, b"") for key in stored)
+        for newer in ahead:
+            entries = _overlaid(entries, newer, False)
+        return (key for key, _ in entries)
 
     # -- writing ---------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes) -> None:
         self._step[key] = value
-        self._sorted = None
 
     def delete(self, key: bytes) -> None:
         self._step[key] = None
-        self._sorted = None
 
     def put_many(self, entries: Mapping[bytes, bytes | None]) -> None:
         self._step.update(entries)
-        self._sorted = None
         if len(self._step) >= LONG_STEP_ENTRIES:
             self._is_long = True
 
@@ -197,7 +201,7 @@ class Index:
         self._is_long = False
         self._committed_steps += 1
         self._young.update(self._step)
-        self._step = {}
+        self._step, self._orders[2] = {}, []
 
     def durable(self, sequence: int) -> bool:
         waiting = self._waiting
@@ -213,7 +217,7 @@ class Index:
         while self._old_steps <= self._written_steps and (self._old or self._young):
             self._old, self._young = self._young, {}
             self._old_steps = self._committed_steps
-            self._sorted = None
+            self._orders[:2] = self._orders[1], []
         return self._piece is not None
 
     def _write(self, changes: Changes) -> bool:
@@ -347,13 +351,17 @@ class Index:
             if not _lacks_space(error) and "Shutdown in progress" not in str(error):
                 self._damage = f"{self.directory}: index cannot be compacted: {error}"
 
-    def _all_ahead(self) -> dict[bytes, bytes | None]:
-        return {**self._old, **self._young, **self._step}
-
-    def _ahead_between(self, start: bytes, end: bytes) -> list[tuple[bytes, bytes | None]]:
-        if self._sorted is None:
-            self._sorted = sorted(self._all_ahead().items())
-        return entries_between(self._sorted, start, end)
+    def _ahead_between(self, start: bytes, end: bytes, reverse: bool) -> list[Iterator[_Change]]:
+        """What the database may not have yet of a range, in layers from the oldest on."""
+        layers = []
+        for place, ahead in enumerate((self._old, self._young, self._step)):
+            keys = self._orders[place]
+            if len(keys) < len(ahead):  # in a new list, as scans may still use the old one
+                keys = self._orders[place] = sorted(chain(keys, islice(ahead, len(keys), None)))
+            places = range(bisect_left(keys, start), bisect_left(keys, end))
+            if places:
+                layers.append(_changes_at(ahead, keys, places[::-1] if reverse else places))
+        return layers
 
     def _iterator(self) -> RdictIter:
         if self._is_closed:
@@ -529,7 +537,19 @@ def merge(
     reverse: bool,
 ) -> Iterator[tuple[bytes, bytes]]:
     """Both in order, what is ahead in place of what is stored under the same key."""
-    newer = iter(reversed(ahead) if reverse else ahead)
+    return _overlaid(stored, iter(reversed(ahead) if reverse else ahead), reverse)
+
+
+def _changes_at(changes: Changes, keys: list[bytes], places: range) -> Iterator[_Change]:
+    for place in places:
+        key = keys[place]
+        yield key, changes[key]
+
+
+def _overlaid(
+    stored: Iterator[tuple[bytes, bytes]], newer: Iterator[_Change], reverse: bool
+) -> Iterator[tuple[bytes, bytes]]:
+    """As `merge`; both come in the order that is wanted."""
     fresh = next(newer, None)
     for key, value in stored:
         while fresh is not None and fresh[0] != key and (fresh[0] < key) != reverse:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import random
+import tracemalloc
 from collections.abc import Iterator
 from itertools import zip_longest
 from pathlib import Path
@@ -47,8 +48,10 @@ def test_it_answers_as_the_shelf_in_memory(tmp_path: Path, seed: int) -> None:
     snapshots: list[tuple[Snapshot, Snapshot]] = []
     durable = 0
     for sequence in range(1, 401):
-        for shelf in (index, model):
-            change(random.Random(seed * 1000 + sequence), shelf)
+        for part in (0, 500):
+            for shelf in (index, model):
+                change(random.Random(seed * 1000 + sequence + part), shelf)
+            compare(index, model, rng)  # with an open step
         for shelf in (index, model):
             shelf.commit(sequence)
         if rng.random() < 0.1:
@@ -100,6 +103,26 @@ def compare_snapshots(one: Snapshot, other: Snapshot, rng: random.Random) -> Non
     assert one.get(start) == other.get(start)
     both = zip_longest(one.scan(b"", KEYS_END), one.scan(start, end))
     assert list(both) == list(zip_longest(other.scan(b"", KEYS_END), other.scan(start, end)))
+
+
+def test_a_scan_after_a_write_does_not_sort_anew_all_that_waits(index: Index) -> None:
+    """Seen by its memory, which a busy machine does not change."""
+    index.put_many({b"k%05d" % number: b"" for number in range(50_000)})
+    index.commit(1)
+    index.durable(1)  # its first piece
+    assert next(index.scan(b"k", b"l")) == (b"k00000", b"")
+    tracemalloc.start()
+    try:
+        index.put(b"k00000", b"new")
+        index.commit(2)
+        index.put(b"k", b"first")
+        scan = index.scan(b"k", b"l")
+        found = [next(scan), next(scan), next(scan)]
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert found == [(b"k", b"first"), (b"k00000", b"new"), (b"k00001", b"")]
+    assert peak < 50_000
 
 
 def test_a_snapshot_holds_commits_only_and_does_not_change(index: Index) -> None:
