@@ -7,12 +7,14 @@ values are loaded only when the outcome hangs on them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import chain
 from operator import attrgetter
 
 from racos.mvcc.command import CodedValue, Compare, CompareResult, CompareTarget, KeyValue, Value
 from racos.mvcc.digest import digest
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.ranges import KEYS_PER_STEP
 
 _ABSENT = KeyValue(b"", 0, 0, 0, b"", 0)
 
@@ -53,11 +55,24 @@ def _holds(
     unknown: list[CodedValue],
 ) -> bool:
     """Whether one guard holds, taking unknown outcomes (added to `unknown`) as true."""
-    kvs = index.select(compare.key, compare.range_end)
+    kvs = _versions(index, compare)
     if compare.target == CompareTarget.VALUE:
         # A missing key has no value, so even NOT_EQUAL fails on it.
-        return bool(kvs) and all(_value_holds(compare, kv.value, loaded, unknown) for kv in kvs)
-    return all(_number_holds(compare, kv) for kv in kvs or (_ABSENT,))
+        return all(
+            kv is not _ABSENT and _value_holds(compare, kv.value, loaded, unknown) for kv in kvs
+        )
+    return all(_number_holds(compare, kv) for kv in kvs)
+
+
+def _versions(index: KeyIndex, compare: Compare) -> Iterable[KeyValue]:
+    """Those that a guard is about. Of a range they are fetched part by part: the first may decide,
+    as it does when the guard says that there is no key at all."""
+    if not compare.range_end:
+        return index.select(compare.key, b"") or (_ABSENT,)
+    first, last = index.order.span(compare.key, compare.range_end)
+    starts = range(first, last, KEYS_PER_STEP)
+    parts = (index.slice(start, min(start + KEYS_PER_STEP, last)) for start in starts)
+    return chain.from_iterable(parts) if starts else (_ABSENT,)
 
 
 def _number_holds(compare: Compare, kv: KeyValue) -> bool:

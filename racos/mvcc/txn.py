@@ -13,6 +13,7 @@ from typing import NamedTuple, TypeAlias
 from racos.mvcc.changes import Change, event_of
 from racos.mvcc.command import (
     CodedValue,
+    CompareTarget,
     DeleteRange,
     DeleteResult,
     Event,
@@ -62,6 +63,8 @@ def choose_path(index: KeyIndex, txn: Txn, loaded: Mapping[CodedValue, bytes]) -
 def values_needed(index: KeyIndex, txn: Txn) -> list[CodedValue]:
     """Coded values whose bytes the guards need; of both branches where that is undecided."""
     missing: list[CodedValue] = []
+    if not _compares_values(txn):
+        return missing
     succeeded = holds_all(index, txn.compare, {}, missing)
     branches = txn.success if succeeded else txn.failure
     if succeeded is None:
@@ -70,6 +73,17 @@ def values_needed(index: KeyIndex, txn: Txn) -> list[CodedValue]:
         if isinstance(operation, Txn):
             missing += values_needed(index, operation)
     return missing
+
+
+def _compares_values(txn: Txn) -> bool:
+    """Whether any guard does, nested ones included."""
+    for compare in txn.compare:
+        if compare.target == CompareTarget.VALUE:
+            return True
+    for operation in txn.success + txn.failure:
+        if isinstance(operation, Txn) and _compares_values(operation):
+            return True
+    return False
 
 
 def leaves_of(path: Path) -> list[Leaf]:

@@ -9,7 +9,19 @@ import tracemalloc
 
 import pytest
 
-from racos.mvcc.command import DeleteRange, Puts, Range, SortOrder, SortTarget
+from racos.mvcc.command import (
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    Put,
+    Puts,
+    Range,
+    SortOrder,
+    SortTarget,
+    Txn,
+)
+from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from tests.mvcc.test_rewind import CountingShelf
@@ -161,3 +173,33 @@ def test_the_events_of_a_large_revision_are_looked_up_when_they_are_read():
     assert view.changed_keys(revision) == names(3000)
     view.close()
     assert shelf.searches < 100
+
+
+class ReadShelf(MemoryShelf):
+    entries = 0  # that scans have given
+
+    def scan(self, start, end, reverse=False):
+        for entry in super().scan(start, end, reverse):
+            self.entries += 1
+            yield entry
+
+
+def test_a_guard_over_a_range_is_looked_at_once_and_only_until_it_fails():
+    shelf = ReadShelf()
+    store = Store(shelf, cache_bytes=0)
+    put(store, names(3000))
+
+    def read_for(result, target, operand):
+        txn = Txn((Compare(result, target, b"pods/", operand, b"pods0"),), (Put(b"other"),), ())
+        shelf.entries = 0
+        assert store.values_needed(txn) == ()
+        return store.apply(txn).succeeded, shelf.entries
+
+    holds, entries = read_for(CompareResult.EQUAL, CompareTarget.VERSION, 0)
+    assert not holds
+    assert entries < 1000
+    holds, entries = read_for(CompareResult.EQUAL, CompareTarget.VERSION, 1)
+    assert holds
+    assert entries <= 3000
+    holds, _ = read_for(CompareResult.LESS, CompareTarget.MOD, 3001)
+    assert not holds, "for the last key"
