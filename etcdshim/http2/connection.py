@@ -62,6 +62,7 @@ from etcdshim.rpc.counts import Traffic
 # The connection's receive window is topped up after this many bytes: each stream's own window
 # bounds what a client may send ahead.
 _WINDOW_REFILL: Final = 2**29
+_BURST_CALLS_MIN = 3  # of one read; fewer are begun one by one
 _HEADER_BLOCK_MAX: Final = 2 * LIST_SIZE_MAX
 # Announced, so that clients that heed it (Go's does not) send a large value in one frame. DATA is
 # handed on as it comes: no frame is ever gathered whole for its size.
@@ -321,7 +322,7 @@ class Connection(asyncio.Protocol):
             newest, position = stream, end
         self._last_stream = newest
         self._received += sum(map(len, bodies))
-        if len(heads) > 2 and self._many is not None:
+        if len(heads) >= _BURST_CALLS_MIN and self._many is not None:
             self._many.begin_all(heads, bodies, self, streams)
             return position
         for head, body, stream in zip(heads, bodies, streams, strict=True):
