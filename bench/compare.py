@@ -160,7 +160,8 @@ def _measurements(
     with ExitStack() as stack:
         runs = []
         for place, cases in enumerate(stores.values()):
-            home = directory / f"{session.system}-{session.repetition}-{place}"
+            name = f"{session.system}-{session.repetition}"
+            home = directory / (f"{name}-{place + 1}" if place else name)
             port = plan.client_port and plan.client_port + _PORTS_PER_NODE * plan.nodes * place
             own = session._replace(cases=tuple(cases))
             runs.append(stack.enter_context(closing(_in_cluster(plan, own, home, port, progress))))

@@ -62,7 +62,7 @@ from etcdshim.rpc.counts import Traffic
 # The connection's receive window is topped up after this many bytes: each stream's own window
 # bounds what a client may send ahead.
 _WINDOW_REFILL: Final = 2**29
-_BURST_CALLS_MIN = 3  # of one read; fewer are begun one by one
+_BURST_CALLS_MIN: Final = 3  # of one read; fewer are begun one by one
 _HEADER_BLOCK_MAX: Final = 2 * LIST_SIZE_MAX
 # Announced, so that clients that heed it (Go's does not) send a large value in one frame. DATA is
 # handed on as it comes: no frame is ever gathered whole for its size.
