@@ -183,7 +183,7 @@ def test_progress_of_a_long_filling_is_shown(etcd: Supervisor) -> None:
         cases=(Case.parse("count:256:4,keys=60k"),),
         systems=("etcd",),
         endpoints=tuple(etcd.endpoints()),
-        seconds=0.1,
+        seconds=1.0,  # on a busy machine one count of so many takes tenths of it
         warm_up=0,
         repetitions=1,
     )

@@ -210,7 +210,7 @@ def test_stores_of_two_sizes_take_turns(tmp_path: Path, monkeypatch: pytest.Monk
     """Each has its own keys, ports and certificates."""
     cases = tuple(f"{case},keys={keys}" for keys in (10, 40) for case in ("get:8:2", "count:8:1"))
     growth = next(part for part in SUITES["full"] if part.name == "growth")
-    short = growth._replace(cases=cases, seconds=0.1, warm_up=0, windows=2)
+    short = growth._replace(cases=cases, seconds=0.5, warm_up=0, windows=2)
     monkeypatch.setitem(suite.SUITES, "full", (short,))
     first_port = free_base_port(2)
     done = invoke("compare", "--suite=full", "--only=racos", "--nodes=1", "--tls",
