@@ -200,18 +200,19 @@ class History:
         found = [
             revision
             for revision in range(first, min(last + 1, recent))
-            if any(start <= key and (key < end or not end) for _, key in self._names(revision))
+            if self._touches(revision, keys)
         ]
         stop = last + 1 - self._first_recent
         for revision, entry in enumerate(self._recent[recent - self._first_recent : stop], recent):
             if isinstance(entry, list):
-                changed = [key for _, key in names_of(entry)]
-                key = next((key for key in changed if start <= key and (key < end or not end)), b"")
-            else:  # nearly always: no object is made
-                key = entry[0]
-            if start <= key and (key < end or not end):
+                if self._touches(revision, keys):
+                    found.append(revision)
+            elif start <= entry[0] and (entry[0] < end or not end):  # nearly always: no call
                 found.append(revision)
         return found
+
+    def _touches(self, revision: int, keys: tuple[bytes, bytes]) -> bool:
+        return any(_is_within(key, keys) for key in self.changed_keys(revision))
 
     def replace(self, changed: Collection[Replaced]) -> None:
         """Versions are kept in another way: so the events in memory have to name them, too."""

@@ -88,6 +88,7 @@ from racos.mvcc.txn import (
     check_operations,
     check_ranges,
     choose_path,
+    compares_values,
     deletes_ranges,
     is_read_only,
     leaves_of,
@@ -316,7 +317,7 @@ class Store:
         """
         if isinstance(command, ByUser) and self._admits(command):
             command = command.command
-        if not isinstance(command, Txn):
+        if not isinstance(command, Txn) or not compares_values(command):
             return ()
         return tuple(dict.fromkeys(values_needed(self._index, command)))
 

@@ -63,8 +63,6 @@ def choose_path(index: KeyIndex, txn: Txn, loaded: Mapping[CodedValue, bytes]) -
 def values_needed(index: KeyIndex, txn: Txn) -> list[CodedValue]:
     """Coded values whose bytes the guards need; of both branches where that is undecided."""
     missing: list[CodedValue] = []
-    if not _compares_values(txn):
-        return missing
     succeeded = holds_all(index, txn.compare, {}, missing)
     branches = txn.success if succeeded else txn.failure
     if succeeded is None:
@@ -75,13 +73,13 @@ def values_needed(index: KeyIndex, txn: Txn) -> list[CodedValue]:
     return missing
 
 
-def _compares_values(txn: Txn) -> bool:
-    """Whether any guard does, nested ones included."""
+def compares_values(txn: Txn) -> bool:
+    """Whether any guard does, nested ones included; else no values are needed."""
     for compare in txn.compare:
         if compare.target == CompareTarget.VALUE:
             return True
     for operation in txn.success + txn.failure:
-        if isinstance(operation, Txn) and _compares_values(operation):
+        if isinstance(operation, Txn) and compares_values(operation):
             return True
     return False
 

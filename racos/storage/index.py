@@ -19,7 +19,7 @@ import threading
 import time
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from operator import itemgetter
 from pathlib import Path
@@ -164,7 +164,7 @@ class Index:
     ) -> Iterator[tuple[bytes, bytes]]:
         stored = self._entries(self._iterator(), start, end, reverse)
         for newer in self._ahead_between(start, end, reverse):
-            stored = _overlaid(stored, newer, reverse)
+            stored = merge(stored, newer, reverse)
         return stored
 
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
@@ -174,7 +174,7 @@ class Index:
             return stored
         entries: Iterator[tuple[bytes, bytes]] = ((key, b"") for key in stored)
         for newer in ahead:
-            entries = _overlaid(entries, newer, False)
+            entries = merge(entries, newer, False)
         return (key for key, _ in entries)
 
     # -- writing ---------------------------------------------------------------------------------
@@ -531,25 +531,18 @@ def entries_between(
     return entries[first : bisect_left(entries, end, first, key=_first)]
 
 
-def merge(
-    stored: Iterator[tuple[bytes, bytes]],
-    ahead: list[tuple[bytes, bytes | None]],
-    reverse: bool,
-) -> Iterator[tuple[bytes, bytes]]:
-    """Both in order, what is ahead in place of what is stored under the same key."""
-    return _overlaid(stored, iter(reversed(ahead) if reverse else ahead), reverse)
-
-
 def _changes_at(changes: Changes, keys: list[bytes], places: range) -> Iterator[_Change]:
     for place in places:
         key = keys[place]
         yield key, changes[key]
 
 
-def _overlaid(
-    stored: Iterator[tuple[bytes, bytes]], newer: Iterator[_Change], reverse: bool
+def merge(
+    stored: Iterator[tuple[bytes, bytes]], ahead: Iterable[_Change], reverse: bool
 ) -> Iterator[tuple[bytes, bytes]]:
-    """As `merge`; both come in the order that is wanted."""
+    """Both in order, or both from the end; what is ahead in place of what is stored under the same
+    key."""
+    newer = iter(ahead)
     fresh = next(newer, None)
     for key, value in stored:
         while fresh is not None and fresh[0] != key and (fresh[0] < key) != reverse:
