@@ -203,3 +203,14 @@ def test_a_guard_over_a_range_is_looked_at_once_and_only_until_it_fails():
     assert entries <= 3000
     holds, _ = read_for(CompareResult.LESS, CompareTarget.MOD, 3001)
     assert not holds, "for the last key"
+
+
+def test_a_filtered_page_in_key_order_is_read_only_until_it_is_full():
+    shelf = ReadShelf()
+    store = Store(shelf, cache_bytes=0)
+    put(store, names(3000))
+    shelf.entries = 0
+    page = finish(store.range_in_steps(ALL._replace(min_mod_revision=12, limit=2)))
+    assert [kv.key for kv in page.kvs] == [b"pods/00010", b"pods/00011"]
+    assert (page.count, page.more) == (3000, True)
+    assert shelf.entries < 1000
