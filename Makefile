@@ -17,6 +17,8 @@ MINUTES ?= 4
 RATE ?= 150
 SEED ?= 1
 VENV := .venv
+# Containers often set it. Each of the many servers that tests start would compile all of Racos anew.
+unexport PYTHONDONTWRITEBYTECODE
 BIN := $(VENV)/bin
 
 .PHONY: help up down test soak coverage lint format bench micro clean
