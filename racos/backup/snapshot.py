@@ -81,7 +81,7 @@ class Snapshot:
                 continue
             changes = self._changes()
             while step := list(islice(changes, _STEP)):
-                for key, name in step:
+                for key, name in filter(None, step):
                     layout.add_length(key, len(GHOST) if name is None else name.size)
                 await asyncio.sleep(0)
         self._size = layout.finish()
@@ -122,13 +122,17 @@ class Snapshot:
             await asyncio.sleep(0)
         self._names.finish()
 
-    def _changes(self) -> Iterator[_Change]:
-        """The key bucket's keys in order, each with the version it is for.
+    def _changes(self) -> Iterator[_Change | None]:
+        """The key bucket's keys in order, each with the version it is for; None: only work.
 
         The current revision is always among them, if only as a ghost.
         """
         revision = 1
-        for sub, name in self._names.in_order(self._view):
+        for placed in self._names.in_order(self._view):
+            if placed is None:
+                yield None
+                continue
+            sub, name = placed
             revision = name.revision
             yield revision_key(revision, sub, name.is_tombstone), name
         if revision < self._view.revision:
@@ -171,15 +175,15 @@ class Snapshot:
         return self._view.version(name.key, name.revision)
 
 
-def _groups(changes: Iterator[_Change]) -> Iterator[list[_Change]]:
-    """Changes in groups that are small enough to be in memory whole."""
+def _groups(changes: Iterator[_Change | None]) -> Iterator[list[_Change]]:
+    """Changes in groups, one for a step, that are small enough to be in memory whole."""
     group: list[_Change] = []
     size = 0
-    for change in changes:
-        name = change[1]
-        size += 0 if name is None else name.size
-        group.append(change)
-        if len(group) == _STEP or size >= _GROUP_BYTES_MAX:
+    for count, change in enumerate(changes, 1):
+        if change is not None:
+            size += 0 if change[1] is None else change[1].size
+            group.append(change)
+        if count % _STEP == 0 or size >= _GROUP_BYTES_MAX:
             yield group
             group, size = [], 0
     if group:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from heapq import merge
-from itertools import groupby
+from itertools import chain, groupby, islice
 from operator import itemgetter
 from struct import Struct
 from typing import NamedTuple
@@ -51,18 +51,20 @@ class Sorting:
         self._runs.append(b"".join(parts))
         self._open = []
 
-    def in_order(self, view: View) -> Iterator[tuple[int, Named]]:
-        """(place within its revision, name) of every version.
+    def in_order(self, view: View) -> Iterator[tuple[int, Named] | None]:
+        """(place within its revision, name) of every version; and None for each that is put aside
+        until all of its revision are there, so that the reader can pause after so many items.
 
         Which place a change had is known as far back as the history goes; before it, places are
         given by key order.
         """
         names = merge(*map(_unpack, self._runs), key=_revision_and_key)
         for revision, group in groupby(names, key=itemgetter(0)):
-            together = list(group)
-            if len(together) > 1 and revision >= view.first:
-                together = _as_changed(together, view)
-            yield from enumerate(together)
+            first = list(islice(group, 2))
+            if len(first) == 1 or revision < view.first:
+                yield from enumerate(chain(first, group))  # noqa: B031 (the rest of it)
+            else:
+                yield from _as_changed(revision, chain(first, group), view)  # noqa: B031
 
 
 def _unpack(run: bytes) -> Iterator[Named]:
@@ -78,10 +80,13 @@ def _revision_and_key(name: Named) -> tuple[int, bytes]:
     return name.revision, name.key
 
 
-def _as_changed(together: list[Named], view: View) -> list[Named]:
+def _as_changed(
+    revision: int, names: Iterator[Named], view: View
+) -> Iterator[tuple[int, Named] | None]:
     """One revision's names in the order of its changes, of which some may be left out."""
     by_key: dict[bytes, list[Named]] = {}
-    for name in together:
+    for name in names:
         by_key.setdefault(name.key, []).append(name)
-    changes = view.changed_keys(together[0].revision)
-    return [by_key[key].pop(0) for key in changes if by_key.get(key)]
+        yield None
+    changes = view.changed_keys(revision)
+    yield from enumerate(by_key[key].pop(0) for key in changes if by_key.get(key))
