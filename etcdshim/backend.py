@@ -142,7 +142,7 @@ class Backend(Protocol):
         """Renew a lease; resolves with its TTL in seconds, 0 if there is no such lease (or it is
         over, once it has ended). Counted from this call the lease has its whole TTL."""
 
-    def lease(self, id_: int) -> LeaseInfo | None:
+    def lease(self, id_: int, with_keys: bool = True) -> LeaseInfo | None:
         """A lease as it stands here, at once; None if there is none."""
 
     def leases(self) -> Sequence[int]:

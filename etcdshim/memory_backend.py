@@ -149,12 +149,12 @@ class MemoryBackend:
         future.set_result(result.ttls[0])
         return future
 
-    def lease(self, id_: int) -> LeaseInfo | None:
+    def lease(self, id_: int, with_keys: bool = True) -> LeaseInfo | None:
         lease = self._store.leases.get(id_)
         if lease is None:
             return None
         remaining = max(0.0, self._deadlines[id_] - self._clock())
-        return LeaseInfo(lease.ttl, remaining, tuple(lease.sorted_keys()))
+        return LeaseInfo(lease.ttl, remaining, tuple(lease.sorted_keys()) if with_keys else ())
 
     def leases(self) -> Sequence[int]:
         return sorted(self._deadlines, key=self._deadlines.__getitem__)

@@ -56,7 +56,6 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.mvcc.history import EVERY_KEY
-from racos.mvcc.lease import LeaseInfo
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
 from racos.node.allocator import keep_large_buffers
@@ -106,7 +105,7 @@ class NodeBackend:
         self.is_long: Callable[[Range], bool] = node.is_long
         self.range_in_steps: Callable[[Range], Steps[RangeResult]] = node.range_in_steps
         self.keep_alive: Callable[[int], asyncio.Future[int]] = node.keep_alive
-        self.lease: Callable[[int], LeaseInfo | None] = node.lease
+        self.lease = node.lease
         self.leases: Callable[[], Sequence[int]] = node.leases
         self.new_lease_id: Callable[[], int] = node.new_lease_id
         self.cached: Callable[[CodedValue], bytes | None] = node.cached

@@ -85,14 +85,13 @@ class LeaseService:
         shown = (request.ID,) if request.keys else ()
         await self._access.demand(call, lambda guard, who: guard.check_lease_keys(shown, who))
         response = pb.LeaseTimeToLiveResponse(header=self._headers.current(), ID=request.ID)
-        lease = self._backend.lease(request.ID)
+        lease = self._backend.lease(request.ID, request.keys)
         if lease is None:
             response.TTL = _MISSING
             return response
         response.TTL = int(lease.remaining)
         response.grantedTTL = lease.ttl
-        if request.keys:
-            response.keys.extend(lease.keys)
+        response.keys.extend(lease.keys)
         return response
 
     async def leases(self, _request: pb.LeaseLeasesRequest, call: Call) -> pb.LeaseLeasesResponse:

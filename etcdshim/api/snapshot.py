@@ -72,7 +72,7 @@ class SnapshotService:
         status = backend.status()
         ttls = []
         for id_ in backend.leases():
-            lease = backend.lease(id_)
+            lease = backend.lease(id_, with_keys=False)
             assert lease is not None, "nothing runs between the list and this"
             ttls.append((id_, lease.ttl))
         return Facts(

@@ -36,7 +36,7 @@ class LeaseInfo(NamedTuple):
 
     ttl: int  # seconds, as granted
     remaining: float  # seconds until it may end; 0 when it is over but not ended yet
-    keys: tuple[bytes, ...]  # in key order
+    keys: tuple[bytes, ...]  # in key order; none unless they were asked for
 
 
 class Lease:

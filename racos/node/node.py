@@ -466,9 +466,9 @@ class Node:
             self._schedule()
         return future
 
-    def lease(self, id_: int) -> LeaseInfo | None:
+    def lease(self, id_: int, with_keys: bool = True) -> LeaseInfo | None:
         """A lease as it stands here; None if there is none."""
-        return self.driver.leases.info(id_)
+        return self.driver.leases.info(id_, with_keys)
 
     def leases(self) -> list[int]:
         """The ids of all leases, the one that ends first in front."""

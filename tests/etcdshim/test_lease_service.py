@@ -15,6 +15,7 @@ from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream, Streaming
+from racos.mvcc.lease import Lease
 from tests.etcdshim.fakes import PATIENCE_S, FakeStream, Server
 
 LEASE = "/etcdserverpb.Lease/Lease"
@@ -109,6 +110,14 @@ async def test_the_ttl_runs_down_and_a_keep_alive_winds_it_up(server: Server) ->
         stream.ask(7)
         assert await stream.next() == (7, 60)
     assert (await time_to_live(server, 7)).TTL == 60
+
+
+async def test_the_keys_of_a_lease_are_looked_at_only_if_they_are_asked_for(server, monkeypatch):
+    await grant(server, 7, 60)
+    await server.put(b"k", lease=7)
+    monkeypatch.delattr(Lease, "sorted_keys")
+    answer = await server.call(LEASE + "TimeToLive", pb.LeaseTimeToLiveRequest(ID=7))
+    assert (answer.grantedTTL, list(answer.keys)) == (60, [])
 
 
 async def test_the_memory_backend_ends_leases(server: Server) -> None:

@@ -100,13 +100,13 @@ class Leases:
         else:
             self._renew(id_, keep_alive, now)
 
-    def info(self, id_: int) -> LeaseInfo | None:
+    def info(self, id_: int, with_keys: bool = True) -> LeaseInfo | None:
         """A lease as it stands here; None if there is none."""
         lease = self._table.get(id_)
         if lease is None:
             return None
         remaining = self.clock.remaining(id_, self._ports.clock())
-        return LeaseInfo(lease.ttl, remaining, tuple(lease.sorted_keys()))
+        return LeaseInfo(lease.ttl, remaining, tuple(lease.sorted_keys()) if with_keys else ())
 
     def new_id(self) -> int:
         """An id for a lease whose client left it open: positive, random, not taken here."""
