@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-
-from google.protobuf.message import Message
+from collections.abc import Mapping, Sequence
 
 from etcdshim.api import key_value
 from etcdshim.api.header import Headers
 from etcdshim.api.large_put import AnyPut
 from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.rpc.call import InParts
 from racos.mvcc.command import (
     CodedValue,
     Compare,
@@ -33,9 +30,7 @@ from racos.varint import varint as varint
 
 Loaded = Mapping[CodedValue, bytes]
 
-_PIECE_KEYS = 512
-_PIECE_BYTES = 1 << 20
-_KVS_TAG = b"\x12"  # of a RangeResponse
+KVS_TAG = b"\x12"  # of a RangeResponse
 
 
 def to_range(request: pb.RangeRequest) -> Range:
@@ -125,7 +120,7 @@ def coded_values(result: Result) -> list[CodedValue]:
             return []
 
 
-def _coded(kvs: tuple[KeyValue, ...]) -> list[CodedValue]:
+def _coded(kvs: Sequence[KeyValue]) -> list[CodedValue]:
     return [kv.value for kv in kvs if isinstance(kv.value, CodedValue)]
 
 
@@ -141,12 +136,6 @@ class Responses:
         response = pb.RangeResponse()
         self._headers.stamp(response.header, result.revision)
         _fill_range(response, result, loaded)
-        return response
-
-    def head(self, result: RangeResult) -> pb.RangeResponse:
-        """The answer without its keys."""
-        response = pb.RangeResponse(more=result.more, count=result.count)
-        self._headers.stamp(response.header, result.revision)
         return response
 
     def put(self, result: PutResult, loaded: Loaded) -> pb.PutResponse:
@@ -186,13 +175,6 @@ def _fill_range(response: pb.RangeResponse, result: RangeResult, loaded: Loaded)
         message.lease = lease
 
 
-def nested_head(result: RangeResult) -> pb.RangeResponse:
-    """Of an answer inside a transaction's: all but the keys."""
-    response = pb.RangeResponse(more=result.more, count=result.count)
-    response.header.revision = result.revision
-    return response
-
-
 def finished(result: RangeResult, loaded: Loaded) -> RangeResult:
     """Whose order had to wait for values."""
     return finish(result, [_with_bytes(kv, loaded) for kv in result.kvs])
@@ -207,44 +189,7 @@ def answered(result: Result, loaded: Loaded) -> pb.TxnResponse:
 
 def keys_of(piece: RangeResult, loaded: Loaded) -> bytes:
     """The keys of a piece alone, as fields of a RangeResponse."""
-    return key_value.fields(_KVS_TAG, piece.kvs, loaded)
-
-
-def deleted(result: DeleteResult, loaded: Loaded) -> pb.DeleteRangeResponse:
-    """What was deleted, a piece of it, alone."""
-    response = pb.DeleteRangeResponse()
-    _fill_delete(response, result, loaded)
-    return response
-
-
-def pieces(kvs: tuple[KeyValue, ...]) -> Iterator[tuple[KeyValue, ...]]:
-    """Parts of a list that take a millisecond or two each."""
-    start = size = 0
-    for place, kv in enumerate(kvs, 1):
-        value = kv.value
-        size += len(value) if isinstance(value, bytes) else value.length
-        if place - start >= _PIECE_KEYS or size >= _PIECE_BYTES:
-            yield kvs[start:place]
-            start, size = place, 0
-    if start < len(kvs):
-        yield kvs[start:]
-
-
-class Joined(InParts):
-    """An answer made of messages: protobuf's fields may come in any order, and lists in parts."""
-
-    __slots__ = ()
-
-    def __init__(self, first: Message) -> None:
-        super().__init__(first.SerializeToString())
-
-    def add(self, part: Message | bytes) -> None:
-        self.parts.append(part if isinstance(part, bytes) else part.SerializeToString())
-
-    def add_range(self, response: bytes) -> None:
-        """An answer inside a transaction's: field 3, and in that field 1."""
-        operation = b"".join((b"\x0a", varint(len(response)), response))
-        self.parts += (b"\x1a", varint(len(operation)), operation)
+    return key_value.fields(KVS_TAG, piece.kvs, loaded)
 
 
 def _with_bytes(kv: KeyValue, loaded: Loaded) -> KeyValue:

@@ -6,7 +6,7 @@ import asyncio
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
-from etcdshim.api import convert, long_work, quota, values
+from etcdshim.api import convert, long_answers, long_work, quota, values
 from etcdshim.api.checks import (
     SizeCheck,
     check_delete,
@@ -35,7 +35,6 @@ from racos.mvcc.command import (
     TxnResult,
 )
 
-_FEW_KEYS = 16  # a list of so many is never long, whatever their size: each is within a request's
 _DROPPING_SECONDS = 0.01  # between two looks at how far a compaction is
 
 
@@ -83,8 +82,8 @@ class KvService:
                 self._access.check(command, call)  # it may not have begun at once
             else:
                 result = self._backend.range(command)
-            if len(result.kvs) > _FEW_KEYS:
-                return await self._list(result, self._responses.head(result))
+            if long_answers.is_long(result):
+                return await self._long(result)
             return self._responses.range(result, await self._load(result))
         except BackendFailure as failure:
             raise translate(failure) from failure
@@ -119,15 +118,9 @@ class KvService:
         try:
             result = await self._access.propose(convert.to_delete(request), call)
             assert isinstance(result, DeleteResult)
-            if len(result.prev_kvs) <= _FEW_KEYS:
-                return self._responses.delete(result, await self._load(result))
-            answer = convert.Joined(self._responses.delete(result._replace(prev_kvs=()), {}))
-            for place, kvs in enumerate(convert.pieces(result.prev_kvs)):
-                if place:
-                    await long_work.others_first()
-                piece = result._replace(deleted=0, prev_kvs=kvs)
-                answer.add(convert.deleted(piece, await self._load(piece)))
-            return answer
+            if long_answers.is_long(result):
+                return await self._long(result)
+            return self._responses.delete(result, await self._load(result))
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -146,8 +139,8 @@ class KvService:
                 result = await self._read(command, call, serializable=is_serializable(request))
             else:
                 result = await self._write(command, call)
-            if any(isinstance(r, RangeResult) and len(r.kvs) > _FEW_KEYS for r in result.responses):
-                return await self._txn_with_lists(result)
+            if long_answers.is_long(result):
+                return await self._long(result)
             return self._responses.txn(result, await self._load(result))
         except BackendFailure as failure:
             raise translate(failure) from failure
@@ -179,28 +172,9 @@ class KvService:
         assert isinstance(result, TxnResult)
         return result
 
-    async def _txn_with_lists(self, result: TxnResult) -> Reply:
-        answer = convert.Joined(self._responses.txn(result._replace(responses=()), values.NOTHING))
-        for response in result.responses:
-            if isinstance(response, RangeResult):
-                listed = await self._list(response, convert.nested_head(response))
-                answer.add_range(listed.SerializeToString())
-            else:
-                answer.add(convert.answered(response, await self._load(response)))
-        return answer
-
-    async def _list(self, result: RangeResult, head: pb.RangeResponse) -> Reply:
-        """The answer with many keys, made piece by piece; `head` is all but the keys."""
-        if result.finish is not None:
-            result = convert.finished(result, await self._load(result))
-            head.more = result.more
-        answer = convert.Joined(head)
-        for place, kvs in enumerate(convert.pieces(result.kvs)):
-            if place:
-                await long_work.others_first()
-            piece = RangeResult(0, kvs, 0, False)
-            answer.add(convert.keys_of(piece, await self._load(piece)))
-        return answer
+    async def _long(self, result: RangeResult | DeleteResult | TxnResult) -> Reply:
+        header = self._headers.encoded(result.revision)
+        return await long_answers.answer(self._backend, header, result)
 
     async def _load(self, result: Result) -> convert.Loaded:
         return await values.load_all(self._backend, result)

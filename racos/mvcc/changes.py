@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, TypeAlias, overload
+from collections.abc import Iterable, Mapping
+from typing import Final, TypeAlias
 
 from racos.mvcc.command import CodedValue, Event, KeyValue, Value
 from racos.mvcc.encoding import INLINE, decode_record, encode_record, record_fields
 
-__all__ = ["Change", "ManyEvents", "Written", "event_of", "names_of", "renamed", "rewritten"]
+__all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten"]
 
 # The key; its new record, None if it was deleted; and the record before, None if it was not live.
 Written: TypeAlias = tuple[bytes, bytes | None, bytes | None]
@@ -16,38 +16,7 @@ Change: TypeAlias = Event | Written
 # Values that were coded anew, by the key and the revision of the version that has them.
 _Recoded: TypeAlias = Mapping[tuple[bytes, int], Value]
 
-_MADE_AT_ONCE: Final = 64
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
-
-
-class ManyEvents(Sequence[Event]):
-    """Events that are made when they are looked at, so that their reader can let others go on in
-    between. `make` gives those of a slice."""
-
-    __slots__ = ("_count", "_make")
-
-    def __init__(self, count: int, make: Callable[[slice], Sequence[Event]]) -> None:
-        self._count = count
-        self._make = make
-
-    def __len__(self) -> int:
-        return self._count
-
-    @overload
-    def __getitem__(self, index: int) -> Event: ...
-
-    @overload
-    def __getitem__(self, index: slice) -> Sequence[Event]: ...
-
-    def __getitem__(self, index: int | slice) -> Event | Sequence[Event]:
-        if isinstance(index, slice):
-            return self._make(index)
-        place = range(self._count)[index]
-        return self._make(slice(place, place + 1))[0]
-
-    def __iter__(self) -> Iterator[Event]:
-        for start in range(0, self._count, _MADE_AT_ONCE):
-            yield from self._make(slice(start, start + _MADE_AT_ONCE))
 
 
 def event_of(change: Change, revision: int) -> Event:

@@ -264,7 +264,7 @@ class PutResult(NamedTuple):
 class DeleteResult(NamedTuple):
     revision: int
     deleted: int
-    prev_kvs: tuple[KeyValue, ...]
+    prev_kvs: Sequence[KeyValue]  # a tuple; many are `Lazy`
 
 
 class TxnResult(NamedTuple):

@@ -8,7 +8,6 @@ values are loaded only when the outcome hangs on them.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import chain
 from operator import attrgetter
 
 from racos.mvcc.command import CodedValue, Compare, CompareResult, CompareTarget, KeyValue, Value
@@ -42,37 +41,42 @@ def holds_all(
     """Whether every guard holds; None if that hangs on values not loaded: they join `missing`."""
     unknown: list[CodedValue] = []
     for compare in compares:
-        if _holds(index, compare, loaded, unknown) is False:
-            return False
+        for kvs in _parts(index, compare):
+            if not holds_of(compare, kvs, loaded, unknown):
+                return False
     missing += unknown
     return None if unknown else True
 
 
-def _holds(
-    index: KeyIndex,
+def holds_of(
     compare: Compare,
+    kvs: Sequence[KeyValue],
     loaded: Mapping[CodedValue, bytes],
     unknown: list[CodedValue],
 ) -> bool:
-    """Whether one guard holds, taking unknown outcomes (added to `unknown`) as true."""
-    kvs = _versions(index, compare)
+    """Whether one guard holds of some of its keys, or where it has none; unknown outcomes (added to
+    `unknown`) are taken as true."""
     if compare.target == CompareTarget.VALUE:
         # A missing key has no value, so even NOT_EQUAL fails on it.
-        return all(
-            kv is not _ABSENT and _value_holds(compare, kv.value, loaded, unknown) for kv in kvs
-        )
-    return all(_number_holds(compare, kv) for kv in kvs)
+        return bool(kvs) and all(_value_holds(compare, kv.value, loaded, unknown) for kv in kvs)
+    return all(_number_holds(compare, kv) for kv in kvs or (_ABSENT,))
 
 
-def _versions(index: KeyIndex, compare: Compare) -> Iterable[KeyValue]:
-    """Those that a guard is about. Of a range they are fetched part by part: the first may decide,
-    as it does when the guard says that there is no key at all."""
+def needs_bytes(compare: Compare) -> bool:
+    """Whether it orders values: of coded ones, that alone cannot be told by length and digest."""
+    is_order = compare.result in (CompareResult.GREATER, CompareResult.LESS)
+    return is_order and compare.target == CompareTarget.VALUE
+
+
+def _parts(index: KeyIndex, compare: Compare) -> Iterable[Sequence[KeyValue]]:
+    """The versions that a guard is about; one empty part if there is none. The first part may
+    decide, as it does when the guard says that there is no key at all."""
     if not compare.range_end:
-        return index.select(compare.key, b"") or (_ABSENT,)
+        return (index.select(compare.key, b""),)
     first, last = index.order.span(compare.key, compare.range_end)
     starts = range(first, last, KEYS_PER_STEP)
     parts = (index.slice(start, min(start + KEYS_PER_STEP, last)) for start in starts)
-    return chain.from_iterable(parts) if starts else (_ABSENT,)
+    return parts if starts else ((),)
 
 
 def _number_holds(compare: Compare, kv: KeyValue) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TypeAlias
 
-from racos.mvcc.changes import Change, ManyEvents, Written, event_of, names_of, renamed, rewritten
+from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
     CHANGES,
@@ -27,6 +27,7 @@ from racos.mvcc.encoding import (
 )
 from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.lazy import Lazy
 from racos.mvcc.records import RECORD_OVERHEAD_BYTES
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.sums import version_hash
@@ -165,7 +166,7 @@ class History:
             return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
 
         is_long = len(entry) > FEW_EVENTS and _differ(names_of(entry))
-        return ManyEvents(len(entry), make) if is_long else make(_ALL)
+        return Lazy(len(entry), make) if is_long else make(_ALL)
 
     def _stored_events(
         self, revision: int, keys: tuple[bytes, bytes], compacted: Callable[[], int]
@@ -179,7 +180,7 @@ class History:
             return _told(revision, self._read(revision, names[part]), is_bare)
 
         is_long = len(names) > FEW_EVENTS and _differ(names)
-        return ManyEvents(len(names), make) if is_long else make(_ALL)
+        return Lazy(len(names), make) if is_long else make(_ALL)
 
     def _is_bare(self, revision: int, compact_revision: int) -> bool:
         """Whether its events have no previous versions. Raises Compacted."""

@@ -17,7 +17,7 @@ from racos.mvcc.rewind import rewind
 from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
 
-__all__ = ["KEYS_PER_STEP", "evaluate_in_steps", "is_long", "load_in_steps"]
+__all__ = ["KEYS_PER_STEP", "evaluate_in_steps", "fetch_in_steps", "is_long", "load_in_steps"]
 
 _LOADED_PER_STEP: Final = 4096
 
@@ -41,13 +41,19 @@ def evaluate_in_steps(
     index: KeyIndex, request: Range, current: int, at: int, history: History
 ) -> Steps[RangeResult]:
     """As `ranges.evaluate`; `current` is the newest revision if `at`, the one to read, is 0."""
-    if at:
-        count, parts = yield from _past(index, request, at, history)
-    else:
-        first, last = index.order.span(request.key, request.range_end)
-        names = list(index.order.names(*fetch_window(request, first, last)))
-        count, parts = last - first, _fetched(index, names, current)
+    count, parts = yield from fetch_in_steps(index, request, current, at, history)
     return (yield from arrange_in_steps(request, current, count, parts))
+
+
+def fetch_in_steps(
+    index: KeyIndex, request: Range, current: int, at: int, history: History
+) -> Steps[tuple[int, Iterator[list[KeyValue]]]]:
+    """How many keys the range has, and the versions wanted, in key order: a step's worth each."""
+    if at:
+        return (yield from _past(index, request, at, history))
+    first, last = index.order.span(request.key, request.range_end)
+    names = list(index.order.names(*fetch_window(request, first, last)))
+    return last - first, _fetched(index, names, current)
 
 
 def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
@@ -60,7 +66,6 @@ def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
 def _past(
     index: KeyIndex, request: Range, at: int, history: History
 ) -> Steps[tuple[int, Iterator[list[KeyValue]]]]:
-    """Of an old revision: how many keys, and the versions wanted."""
     past = yield from rewind(index, history, request, at, KEYS_PER_STEP)
     if past is None:
         kvs = yield from index.scan_in_steps(request.key, request.range_end, at, KEYS_PER_STEP)

@@ -71,8 +71,10 @@ from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Moved, Outdated, Referred
 from racos.mvcc.lease import Lease, LeaseTable
 from racos.mvcc.load import load
 from racos.mvcc.longrange import evaluate_in_steps, is_long, load_in_steps
+from racos.mvcc.longtxn import Reading
 from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.members.table import MemberTable
+from racos.mvcc.preparation import Preparation
 from racos.mvcc.ranges import evaluate
 from racos.mvcc.recoding import recode
 from racos.mvcc.records import CACHE_BYTES
@@ -82,17 +84,15 @@ from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Mark, Sums, read_sums
 from racos.mvcc.swaps import txn_of, txns_of
 from racos.mvcc.txn import (
-    Path,
     Removals,
     TxnRun,
     check_operations,
     check_ranges,
     choose_path,
-    compares_values,
-    deletes_ranges,
     is_read_only,
     leaves_of,
-    removals_in,
+    names_ranges,
+    orders_values,
     values_needed,
 )
 from racos.mvcc.usage import Usage
@@ -180,12 +180,12 @@ class Store:
         command: Command,
         loaded: Mapping[CodedValue, bytes] = _NOTHING_LOADED,
         want_result: bool = True,
-        removals: Removals | None = None,
+        preparation: Preparation | None = None,
     ) -> Result | None:
         """Apply the next decided command; the result, or None when it is not wanted.
 
         `loaded` maps the values that `values_needed` names for this command and state to their
-        bytes; `removals` is what `removals` gave. Raises a StoreError, and has changed nothing,
+        bytes; `preparation` is what `prepare` gave. Raises a StoreError, and has changed nothing,
         when the command is refused.
         """
         if self.alarms.raised:
@@ -195,7 +195,8 @@ class Store:
         if isinstance(command, Put):
             return self._apply_put(command, want_result)
         if isinstance(command, Txn):
-            return self._apply_txn(command, loaded, want_result, removals)
+            return self._apply_txn(command, loaded, want_result, preparation)
+        removals = preparation.removals if preparation else None
         if isinstance(command, DeleteRange):
             return self._apply_delete(command, want_result, removals)
         if isinstance(command, Compact):
@@ -205,7 +206,7 @@ class Store:
         if isinstance(command, Load | Recode):
             return self._apply_kept(command, want_result)
         if isinstance(command, ByUser):  # signed before callers were not asked any more
-            return self.apply(command.command, loaded, want_result, removals)
+            return self.apply(command.command, loaded, want_result, preparation)
         if isinstance(command, LeaseCommand):
             return self._apply_lease(command, want_result, removals)
         if isinstance(command, MemberCommand):
@@ -290,25 +291,28 @@ class Store:
         assert isinstance(result, TxnResult)
         return result
 
-    def removals(
-        self, command: Command, loaded: Mapping[CodedValue, bytes] = _NOTHING_LOADED
-    ) -> Removals:
-        """Where the next command deletes keys, and they may be many: its work, to be done in steps
-        before `apply`, which is quick then. Nothing else may be applied meanwhile."""
+    def prepare(
+        self,
+        command: Command,
+        loaded: Mapping[CodedValue, bytes] = _NOTHING_LOADED,
+        want_result: bool = True,
+    ) -> Preparation | None:
+        """Where the next command may be about many keys: its work, to be done in steps before
+        `apply`, which is quick then. Nothing else may be applied meanwhile."""
         index, leases, revision = self._index, self.leases, self.revision + 1
-        if isinstance(command, ByUser):
-            return self.removals(command.command, loaded) if self._admits(command) else {}
-        if isinstance(command, DeleteRange):
+        if isinstance(command, ByUser) and self._admits(command):
+            command = command.command
+        if isinstance(command, Txn) and names_ranges(command):
+            readable = self.compact_revision if want_result else None
+            return Preparation.of_txn(command, loaded, index, self._history, leases, readable)
+        if isinstance(command, DeleteRange) and command.range_end:
             key, end, _ = command
-            return {id(command): Removal.of_range(index, leases, key, end, revision)} if end else {}
-        if isinstance(command, Txn) and deletes_ranges(command):
-            leaves = leaves_of(choose_path(index, command, loaded))
-            return removals_in(leaves, index, leases, revision)
+            return Preparation({id(command): Removal.of_range(index, leases, key, end, revision)})
         if isinstance(command, LeaseRevoke | LeaseExpire):
             lease = leases.get(command.id)
             if lease is not None and lease.keys and _is_due(lease, command):
-                return {lease.id: Removal.of_keys(index, leases, lease.keys, revision)}
-        return {}
+                return Preparation({lease.id: Removal.of_keys(index, leases, lease.keys, revision)})
+        return None
 
     def values_needed(self, command: Command) -> tuple[CodedValue, ...]:
         """Coded values whose bytes `apply` needs, for the state right before the command.
@@ -317,7 +321,7 @@ class Store:
         """
         if isinstance(command, ByUser) and self._admits(command):
             command = command.command
-        if not isinstance(command, Txn) or not compares_values(command):
+        if not isinstance(command, Txn) or not orders_values(command):
             return ()
         return tuple(dict.fromkeys(values_needed(self._index, command)))
 
@@ -374,35 +378,15 @@ class Store:
         self, txn: Txn, loaded: Mapping[CodedValue, bytes] = _NOTHING_LOADED
     ) -> Steps[TxnResult]:
         """As `read_txn`, of one moment though it may take time; see `range_in_steps`."""
-        path, moment = choose_path(self._index, txn, loaded), self.revision
-        leaves = leaves_of(path)
-        check_ranges(leaves, moment, self.compact_revision)
-        asked = [leaf.revision for leaf in leaves if isinstance(leaf, Range) and leaf.revision > 0]
-        held = [moment, *asked]
-        self._readers += held
+        moment, readable = self.revision, self.compact_revision
+        reading = Reading(self._index, self._history, loaded)
+        self._readers.append(readable)  # which revisions it reads is known only behind its guards
         try:
-            responses = yield from self._read_path(path, moment)
+            path = yield from reading.path(txn)
+            check_ranges(leaves_of(path), moment, readable)
+            return TxnResult(moment, path.succeeded, (yield from reading.answers(path)))
         finally:
-            for revision in held:
-                self._readers.remove(revision)
-        return TxnResult(moment, path.succeeded, responses)
-
-    def _read_path(self, path: Path, moment: int) -> Steps[tuple[Result, ...]]:
-        results: list[Result] = []
-        for operation in path.operations:
-            if isinstance(operation, Path):
-                responses = yield from self._read_path(operation, moment)
-                results.append(TxnResult(0, operation.succeeded, responses))
-                continue
-            assert isinstance(operation, Range)
-            wanted = operation.revision if 0 < operation.revision < moment else moment
-            at = wanted if wanted < self.revision else 0
-            if is_long(self._index, operation, at, self._history):
-                steps = evaluate_in_steps(self._index, operation, moment, at, self._history)
-                results.append((yield from steps))
-            else:
-                results.append(evaluate(self._index, operation, moment, at, self._history))
-        return tuple(results)
+            self._readers.remove(readable)
 
     def count(self, key: bytes, range_end: bytes = b"", revision: int = 0) -> int:
         """Number of keys in a range: O(log n) now, O(changes since) before. Raises as `range`."""
@@ -582,12 +566,13 @@ class Store:
         txn: Txn,
         loaded: Mapping[CodedValue, bytes],
         want_result: bool,
-        removals: Removals | None,
+        prepared: Preparation | None,
     ) -> TxnResult | None:
-        path = choose_path(self._index, txn, loaded)
+        path = (prepared and prepared.path) or choose_path(self._index, txn, loaded)
         leaves = leaves_of(path)
         check_operations(leaves, self._index, self.leases, self.revision, self.compact_revision)
-        run = TxnRun(self._index, self.leases, self.revision, want_result, removals)
+        removals, reads = (prepared.removals, prepared.reads) if prepared else (None, [])
+        run = TxnRun(self._index, self.leases, self.revision, want_result, removals, reads)
         responses = run.run(path)
         self.txns += 1
         self._commit(run)

@@ -13,7 +13,6 @@ from typing import NamedTuple, TypeAlias
 from racos.mvcc.changes import Change, event_of
 from racos.mvcc.command import (
     CodedValue,
-    CompareTarget,
     DeleteRange,
     DeleteResult,
     Event,
@@ -26,12 +25,13 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.compares import holds_all
+from racos.mvcc.compares import holds_all, needs_bytes
 from racos.mvcc.errors import Compacted, FutureRevision
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.lazy import Lazy
 from racos.mvcc.lease import LeaseTable
 from racos.mvcc.order import FROM_KEY
-from racos.mvcc.ranges import evaluate
+from racos.mvcc.ranges import KEYS_PER_STEP, evaluate
 from racos.mvcc.removal import Removal
 from racos.mvcc.writes import check_lease, check_previous, write_put
 
@@ -73,13 +73,13 @@ def values_needed(index: KeyIndex, txn: Txn) -> list[CodedValue]:
     return missing
 
 
-def compares_values(txn: Txn) -> bool:
+def orders_values(txn: Txn) -> bool:
     """Whether any guard does, nested ones included; else no values are needed."""
     for compare in txn.compare:
-        if compare.target == CompareTarget.VALUE:
+        if needs_bytes(compare):
             return True
     for operation in txn.success + txn.failure:
-        if isinstance(operation, Txn) and compares_values(operation):
+        if isinstance(operation, Txn) and orders_values(operation):
             return True
     return False
 
@@ -146,7 +146,7 @@ def removals_in(
     None if operations write the same keys: what the later one finds is not there yet.
     """
     writes = [leaf for leaf in leaves if not isinstance(leaf, Range)]
-    spans = sorted((write.key, _end_of(write)) for write in writes)
+    spans = sorted(map(span_of, writes))
     ends = [end for _, end in spans]
     if any(not end or end > key for end, (key, _) in zip(ends, spans[1:], strict=False)):
         return {}
@@ -168,20 +168,23 @@ def removals_in(
     return found
 
 
-def _end_of(write: Put | DeleteRange) -> bytes:
-    """The end of the keys that it writes; b"" if there is none."""
-    if isinstance(write, DeleteRange) and write.range_end:
-        return b"" if write.range_end == FROM_KEY else write.range_end
-    return write.key + b"\x00"
+def span_of(operation: Leaf) -> tuple[bytes, bytes]:
+    """The first of its keys, and their end; b"" if there is none."""
+    if not isinstance(operation, Put) and operation.range_end:
+        return operation.key, b"" if operation.range_end == FROM_KEY else operation.range_end
+    return operation.key, operation.key + b"\x00"
 
 
-def deletes_ranges(txn: Txn) -> bool:
-    """Whether an operation of any branch deletes more than one key."""
+def names_ranges(txn: Txn) -> bool:
+    """Whether a guard, or an operation of any branch, is about more than one key."""
+    for compare in txn.compare:
+        if compare.range_end:
+            return True
     for operation in txn.success + txn.failure:
         if isinstance(operation, Txn):
-            if deletes_ranges(operation):
+            if names_ranges(operation):
                 return True
-        elif isinstance(operation, DeleteRange) and operation.range_end:
+        elif not isinstance(operation, Put) and operation.range_end:
             return True
     return False
 
@@ -189,7 +192,16 @@ def deletes_ranges(txn: Txn) -> bool:
 class TxnRun:
     """Carries out one checked path; its changes share the revision after `before`."""
 
-    __slots__ = ("_before", "_index", "_leases", "_removals", "_want_result", "changes", "deletes")
+    __slots__ = (
+        "_before",
+        "_index",
+        "_leases",
+        "_reads",
+        "_removals",
+        "_want_result",
+        "changes",
+        "deletes",
+    )
 
     def __init__(
         self,
@@ -198,12 +210,15 @@ class TxnRun:
         before: int,
         want_result: bool,
         removals: Removals | None = None,
+        reads: Sequence[RangeResult | None] = (),
     ) -> None:
+        """`removals` and `reads` are those of a `Preparation`."""
         self._index = index
         self._leases = leases
         self._before = before  # the store's revision when the transaction began
         self._want_result = want_result
         self._removals = removals or {}
+        self._reads = iter(reads)
         self.changes: list[Change] = []  # so far, in order: the sub-revision is the position
         self.deletes = 0  # of them
 
@@ -256,10 +271,7 @@ class TxnRun:
                 self._leases.move(events[0].kv.key, events[0].prev_kv.lease, 0)
         self.changes += changes
         self.deletes += len(changes)
-        gone: tuple[KeyValue, ...] = ()
-        if request.prev_kv:
-            before = [event_of(change, self.revision).prev_kv for change in changes]
-            gone = tuple([kv for kv in before if kv is not None])
+        gone = _deleted(changes, self.revision) if request.prev_kv and self._want_result else ()
         return DeleteResult(self.revision, len(changes), gone)
 
     def end_lease(self, id_: int) -> None:
@@ -276,5 +288,16 @@ class TxnRun:
 
     def _range(self, request: Range) -> RangeResult:
         """Read with the transaction's own earlier changes, unless an older revision is named."""
+        if (prepared := next(self._reads, None)) is not None:
+            return prepared._replace(revision=self.revision)
         at = request.revision if 0 < request.revision < self.revision else 0
         return evaluate(self._index, request, self.revision, at)
+
+
+def _deleted(changes: Sequence[Change], revision: int) -> Sequence[KeyValue]:
+    """The versions that these deletions ended."""
+
+    def make(part: slice) -> tuple[KeyValue, ...]:
+        return tuple(filter(None, [event_of(change, revision).prev_kv for change in changes[part]]))
+
+    return Lazy(len(changes), make) if len(changes) > KEYS_PER_STEP else make(slice(None))

@@ -32,11 +32,9 @@ def test_later_writes_wait_for_few_calls_per_key(
         store.apply(Put(b"%04d" % number, b"v" * 300, 7))
     store.commit()
     with CallCount() as calls:
-        removals = store.removals(command)
-        for removal in removals.values():
-            while not removal.is_worked_out:
-                removal.step()
-        store.apply(command, removals=removals)
+        preparation = store.prepare(command)
+        sum(preparation.steps)
+        store.apply(command, preparation=preparation)
     assert store.count(b"0", b"9") == 0
     assert store.owes
     index.close()

@@ -146,7 +146,7 @@ def test_commands_are_checked_when_they_are_applied(store: Store) -> None:
     for asked in DENIED:
         if not isinstance(asked, Range | AlarmSwitch):
             signed = ByUser(asked, caller(store, "ann"))
-            assert store.removals(signed) == {}
+            assert store.prepare(signed) is None
             assert store.values_needed(signed) == ()
             with pytest.raises(PermissionDenied):
                 store.apply(signed)

@@ -24,7 +24,10 @@ from racos.mvcc.command import (
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
+from racos.node.requests.applier import Applier
+from tests.backup.files import backup
 from tests.mvcc.test_rewind import CountingShelf
+from tests.node.cluster import Outcome
 
 KEYS = 20_000
 LINES_MAX = 40_000  # some milliseconds
@@ -48,20 +51,15 @@ def filled(size=8):
     return store
 
 
-def served(store, request):
-    """As a member does it: the result, and the lines of the longest step."""
+def counted(work):
+    """The result of work in steps, and the lines of the longest one."""
     lines = [0]
 
     def count(_frame, event, _argument):
         lines[-1] += event == "line"
         return count
 
-    def steps():
-        if not store.is_long(request):
-            return store.range(request)
-        return (yield from store.range_in_steps(request))
-
-    work, before = steps(), sys.gettrace()
+    before = sys.gettrace()
     sys.settrace(count)
     try:
         while True:
@@ -71,6 +69,30 @@ def served(store, request):
         return end.value, max(lines)
     finally:
         sys.settrace(before)
+
+
+def served(store, request):
+    """As a member does it."""
+
+    def steps():
+        if not store.is_long(request):
+            return store.range(request)
+        return (yield from store.range_in_steps(request))
+
+    return counted(steps())
+
+
+def applied(store, command):
+    """As a member does it, where the caller waits."""
+    applier, outcome = Applier(store, lambda *_: None, lambda *_: None), Outcome()
+    applier.add(0, [command], [outcome])
+
+    def steps():
+        while not outcome.done():
+            yield applier.run(in_steps=True)
+        return outcome.result
+
+    return counted(steps())
 
 
 def delete(store, key, range_end):
@@ -142,6 +164,55 @@ def test_values_that_are_not_in_the_answer_do_not_gather(large, wanted):
     finally:
         tracemalloc.stop()
     assert peak < KEYS * 1000 / 3
+
+
+UNCHANGED = Compare(CompareResult.LESS, CompareTarget.MOD, b"pods/", KEYS + 2, b"pods0")
+HAVE_VALUES = Compare(CompareResult.NOT_EQUAL, CompareTarget.VALUE, b"pods/", b"x", b"pods0")
+FEW_HUNDRED = [
+    Range(b"pods/%05d" % first, b"pods/%05d" % (first + 400)) for first in range(0, KEYS, 400)
+]
+READS = {
+    "a guard that holds": Txn((UNCHANGED,)),
+    "a guard of values": Txn((HAVE_VALUES,)),
+    "a nested guard": Txn((), (Txn((UNCHANGED,)),)),
+    "many guards": Txn(tuple(UNCHANGED._replace(key=r[0], range_end=r[1]) for r in FEW_HUNDRED)),
+    "a list": Txn((), (ALL,)),
+    "many lists": Txn((), tuple(FEW_HUNDRED)),
+    "an old page": Txn((), (ALL._replace(revision=KEYS - 5, limit=10),)),
+}
+
+
+@pytest.mark.parametrize("txn", READS.values(), ids=READS)
+def test_a_transaction_that_reads_many_keys(txn):
+    store = filled()
+    read, lines = counted(store.read_txn_in_steps(txn))
+    assert read.succeeded
+    assert lines < LINES_MAX
+    written, lines = applied(store, txn._replace(success=(*txn.success, Put(b"pods/00007"))))
+    assert written.responses[:-1] == read.responses
+    assert lines < LINES_MAX
+
+
+def test_an_old_page_behind_a_write_to_its_range():
+    store, page = filled(), ALL._replace(revision=KEYS - 5, limit=10)
+    written, lines = applied(store, Txn((), (Put(b"pods/00007"), page)))
+    assert written.responses[1] == store.range(page)
+    assert lines < LINES_MAX
+
+
+def test_what_a_deletion_ended_is_decoded_when_it_is_looked_at():
+    store, before = filled(), filled()
+    deletion, lines = applied(store, DeleteRange(b"pods/", b"pods0", prev_kv=True))
+    assert deletion.prev_kvs == before.range(ALL).kvs
+    assert lines < 1.1 * applied(before, DeleteRange(b"pods/", b"pods0"))[1]
+
+
+def test_a_backup_of_a_large_revision():
+    store = filled()
+    store.apply(Txn((), (Put(b"z"), DeleteRange(b"pods/", b"pods0"))))
+    store.commit()
+    _, lines = counted(backup(store).__await__())
+    assert lines < 10 * KEYS, "for the names of its changes"
 
 
 def test_a_list_ends_though_more_is_written_between_its_steps_than_one_undoes():

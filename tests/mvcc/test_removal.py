@@ -18,9 +18,9 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.mvcc.errors import StoreError
+from racos.mvcc.preparation import Preparation
 from racos.mvcc.shelf import KEYS_END
 from racos.mvcc.store import Store
-from racos.mvcc.txn import Removals
 
 EVERYTHING = Range(b"\0", b"\0")
 LEASES = (3, 4)
@@ -51,13 +51,8 @@ def a_long_one(rng: random.Random) -> Command:
     )
 
 
-def steps(found: Removals) -> int:
-    count = 0
-    for one in found.values():
-        while not one.is_worked_out:
-            one.step()
-            count += 1
-    return count
+def steps(preparation: Preparation | None) -> int:
+    return len(list(preparation.steps)) if preparation else 0
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -69,10 +64,10 @@ def test_what_was_worked_out_before_changes_nothing_but_the_time(
     patient, hasty = filled(300, seed), filled(300, seed)
     command = a_long_one(random.Random(seed))
     before = patient.state_digest(), patient.mark(), patient.range(EVERYTHING)
-    found = patient.removals(command)
+    found = patient.prepare(command)
     steps(found)
     assert before == (patient.state_digest(), patient.mark(), patient.range(EVERYTHING))
-    assert patient.apply(command, removals=found) == hasty.apply(command)
+    assert patient.apply(command, preparation=found) == hasty.apply(command)
     for store in (patient, hasty):
         store.commit()
     assert list(patient.shelf.scan(b"", KEYS_END)) == list(hasty.shelf.scan(b"", KEYS_END))
@@ -166,7 +161,7 @@ def test_a_long_deletion_takes_as_many_steps_as_it_has_parts(command: Command) -
     store.apply(LeaseGrant(3, 60))
     for number in range(2000):
         store.apply(Put(b"%04d" % number, b"", 3))
-    assert steps(store.removals(command)) >= 2000 // removal.KEYS_PER_STEP
+    assert steps(store.prepare(command)) >= 2000 // removal.KEYS_PER_STEP
 
 
 def test_many_keys_leave_the_order_at_once_and_the_rest_stays() -> None:

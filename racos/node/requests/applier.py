@@ -2,7 +2,7 @@
 
 A guard that orders a coded value against a literal needs the value's bytes first; then everything
 behind it waits, on every replica alike, until they are here. So it does while a command that
-deletes many keys is worked out, in steps between which the node does everything else.
+is about many keys is worked out, in steps between which the node does everything else.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from racos.mvcc.command import (
 )
 from racos.mvcc.errors import StoreError
 from racos.mvcc.members.commands import MemberLeave, MemberRemove
+from racos.mvcc.preparation import Preparation
 from racos.mvcc.removal import KEYS_PER_STEP
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Mark
-from racos.mvcc.txn import Removals
 from racos.node.fragments.values import Load
 from racos.node.requests.batcher import Reply
 
@@ -62,9 +62,9 @@ class Applier:
         "_load",
         "_loaded",
         "_loading",
+        "_preparation",
+        "_prepared",
         "_queue",
-        "_removals",
-        "_removed",
         "_told",
         "between_batches",
         "commands",
@@ -100,8 +100,8 @@ class Applier:
         self._queue: deque[DecidedBatch | Step] = deque()
         self._loaded: dict[CodedValue, bytes] = {}
         self._loading = False
-        self._removals: Removals | None = None  # of the next command, once they were looked for
-        self._removed = 0  # keys worked out since `run` began, or more
+        self._preparation: Preparation | None = None  # of the next command, once it has begun
+        self._prepared = 0  # keys worked out since `run` began, or more
 
     @property
     def waiting(self) -> int:
@@ -127,7 +127,7 @@ class Applier:
         """Apply what can be applied now; of a long command, do one step at most if `in_steps`."""
         begun = time.perf_counter() if self._queue and not self._loading else None
         self.is_under_way = False
-        self._removed = 0
+        self._prepared = 0
         while self._queue and not self._loading and not self.is_under_way:
             entry = self._queue.popleft()
             if isinstance(entry, DecidedBatch):
@@ -178,24 +178,24 @@ class Applier:
                 self._swap_all(command, replies and replies[replied : replied + count])
                 replied += count
                 continue
+            reply = replies[replied] if replies is not None else None
             if not isinstance(command, Put):  # others may need something
-                if not self._ready(command) or not self._is_worked_out(command, in_steps):
+                if not self._ready(command) or (in_steps and not self._prepare(command, reply)):
                     self._queue.appendleft(batch._replace(start=index, replied=replied))
                     self.between_batches = index == 0
                     return
                 if isinstance(unsigned(command), Compact):
                     self._notify()  # the events before it are about to lose their history
-            reply = replies[replied] if replies is not None else None
             replied += 1
             self.commands += 1
             try:
-                result = store.apply(command, self._loaded, reply is not None, self._removals)
+                result = store.apply(command, self._loaded, reply is not None, self._preparation)
             except StoreError as refused:
                 if reply is not None and not reply.done():
                     reply.set_exception(refused)
                 continue
             finally:
-                self._removals = None
+                self._preparation = None
             if reply is not None and result is not None and not reply.done():
                 reply.set_result(result)
         self.position = position + 1
@@ -231,20 +231,20 @@ class Applier:
         if self.between_batches and self.notes[-1][1] != (mark := self.store.mark()):
             self.notes.append((self.notes[-1][0], mark))
 
-    def _is_worked_out(self, command: Command, in_steps: bool) -> bool:
+    def _prepare(self, command: Command, reply: Reply | None) -> bool:
         """Whether the command can be applied at once; else this was a step towards it."""
-        if not in_steps:
-            return True
-        if self._removals is None:
-            self._removals = self.store.removals(command, self._loaded)
-        for removal in self._removals.values():
-            while not removal.is_worked_out:
-                # Many commands that delete some keys each are a long one, too.
-                if self._removed >= KEYS_PER_STEP:
-                    self.is_under_way = True
-                    return False
-                self._removed += removal.step()
-        return True
+        if self._preparation is None:
+            self._preparation = self.store.prepare(command, self._loaded, reply is not None)
+            if self._preparation is None:
+                return True
+        # Many commands that are about some keys each are a long one, too.
+        while self._prepared < KEYS_PER_STEP:
+            keys = next(self._preparation.steps, None)
+            if keys is None:
+                return True
+            self._prepared += keys
+        self.is_under_way = True
+        return False
 
     def _ready(self, command: Command) -> bool:
         """Whether the bytes that applying this command needs are here; else start loading them."""

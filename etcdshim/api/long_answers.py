@@ -1,0 +1,107 @@
+"""Answers with many keys, made piece by piece; in between everything else goes on.
+
+They are joined from bytes: protobuf's fields may come in any order, and lists in parts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, TypeAlias
+
+from etcdshim.api import convert, key_value, long_work, values
+from etcdshim.backend import Backend
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.rpc.call import InParts
+from racos.mvcc.command import CodedValue, DeleteResult, KeyValue, RangeResult, Result, TxnResult
+from racos.varint import varint
+
+__all__ = ["answer", "is_long"]
+
+_FEW_KEYS: Final = 16  # so many are never long, whatever their size: each is within a request's
+_PIECE_KEYS: Final = 512
+_PIECE_BYTES: Final = 1 << 20
+_RESPONSES: Final = b"\x1a"  # the field of a TxnResponse
+# The fields of one of them.
+_KINDS: Final = {RangeResult: b"\x0a", DeleteResult: b"\x1a", TxnResult: b"\x22"}
+_PREVIOUS: Final = b"\x1a"  # the field of a DeleteRangeResponse
+
+_Listing: TypeAlias = RangeResult | DeleteResult | TxnResult
+
+
+def is_long(result: Result) -> bool:
+    """Whether `answer` is to make it."""
+    if isinstance(result, RangeResult):
+        return len(result.kvs) > _FEW_KEYS
+    if isinstance(result, DeleteResult):
+        return len(result.prev_kvs) > _FEW_KEYS
+    return isinstance(result, TxnResult) and any(map(is_long, result.responses))
+
+
+async def answer(backend: Backend, header: bytes, result: _Listing) -> InParts:
+    """`header` is the answer's first field. Raises what `Backend.load` raises."""
+    whole = InParts(header)
+    whole.parts += await _fields(backend, result)
+    return whole
+
+
+async def _fields(backend: Backend, result: _Listing) -> list[bytes]:
+    """All but the header."""
+    if isinstance(result, RangeResult):
+        if result.finish is not None:
+            result = convert.finished(result, await values.load_all(backend, result))
+        counts = pb.RangeResponse(more=result.more, count=result.count).SerializeToString()
+        return [counts, *await _keys(backend, convert.KVS_TAG, result.kvs)]
+    if isinstance(result, DeleteResult):
+        counts = pb.DeleteRangeResponse(deleted=result.deleted).SerializeToString()
+        return [counts, *await _keys(backend, _PREVIOUS, result.prev_kvs)]
+    parts = [pb.TxnResponse(succeeded=result.succeeded).SerializeToString()]
+    is_first = True
+    for nested in result.responses:
+        if isinstance(nested, _Listing) and is_long(nested):
+            if not is_first:
+                await long_work.others_first()
+            is_first = False
+            fields = [_bare_header(nested.revision), *await _fields(backend, nested)]
+            parts += _field(_RESPONSES, _field(_KINDS[type(nested)], fields))
+        else:
+            short = convert.answered(nested, await values.load_all(backend, nested))
+            parts.append(short.SerializeToString())
+    return parts
+
+
+async def _keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[bytes]:
+    parts: list[bytes] = []
+    for piece, coded in _pieces(kvs):
+        if parts:
+            await long_work.others_first()
+        parts.append(key_value.fields(tag, piece, await values.load(backend, coded)))
+    return parts
+
+
+def _pieces(kvs: Sequence[KeyValue]) -> Iterator[tuple[Sequence[KeyValue], list[CodedValue]]]:
+    """Parts of a list that take a millisecond or two each, and the coded values in them."""
+    for first in range(0, len(kvs), _PIECE_KEYS):
+        some = kvs[first : first + _PIECE_KEYS]
+        start = size = 0
+        coded: list[CodedValue] = []
+        for place, kv in enumerate(some, 1):
+            value = kv.value
+            if isinstance(value, bytes):
+                size += len(value)
+            else:
+                size += value.length
+                coded.append(value)
+            if size >= _PIECE_BYTES:
+                yield some[start:place], coded
+                start, size, coded = place, 0, []
+        if start < len(some):
+            yield some[start:], coded
+
+
+def _bare_header(revision: int) -> bytes:
+    """Of an answer inside a transaction's."""
+    return pb.TxnResponse(header=pb.ResponseHeader(revision=revision)).SerializeToString()
+
+
+def _field(tag: bytes, parts: list[bytes]) -> list[bytes]:
+    return [tag + varint(sum(map(len, parts))), *parts]

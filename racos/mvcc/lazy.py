@@ -1,0 +1,51 @@
+"""Long sequences whose items are made when they are looked at, so that their reader can let others
+go on in between."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from operator import eq
+from typing import Final, TypeVar, overload
+
+__all__ = ["Lazy"]
+
+_MADE_AT_ONCE: Final = 64
+
+T = TypeVar("T")
+
+
+class Lazy(Sequence[T]):
+    """`make` gives the items of a slice. It equals the tuple that it stands for."""
+
+    __slots__ = ("_count", "_make")
+
+    def __init__(self, count: int, make: Callable[[slice], Sequence[T]]) -> None:
+        self._count = count
+        self._make = make
+
+    def __len__(self) -> int:
+        return self._count
+
+    @overload
+    def __getitem__(self, index: int) -> T: ...
+
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[T]: ...
+
+    def __getitem__(self, index: int | slice) -> T | Sequence[T]:
+        if isinstance(index, slice):
+            return self._make(index)
+        place = range(self._count)[index]
+        return self._make(slice(place, place + 1))[0]
+
+    def __iter__(self) -> Iterator[T]:
+        for start in range(0, self._count, _MADE_AT_ONCE):
+            yield from self._make(slice(start, start + _MADE_AT_ONCE))
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, tuple | Lazy):
+            return NotImplemented
+        return len(other) == self._count and all(map(eq, self, other))
+
+    def __hash__(self) -> int:
+        return hash(tuple(self))

@@ -1,0 +1,99 @@
+"""What the next command has to look up among many keys, in steps before it is applied.
+
+The steps change nothing, so between them the store is as it was, for readers and for the disk. No
+command may be applied meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from typing import TypeVar
+
+from racos.mvcc.command import CodedValue, Range, RangeResult, Txn
+from racos.mvcc.errors import StoreError
+from racos.mvcc.history import History
+from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.lease import LeaseTable
+from racos.mvcc.longtxn import Reading
+from racos.mvcc.ranges import KEYS_PER_STEP
+from racos.mvcc.steps import Steps
+from racos.mvcc.txn import Leaf, Path, Removals, check_ranges, leaves_of, removals_in, span_of
+
+__all__ = ["Preparation"]
+
+T = TypeVar("T")
+
+
+class Preparation:
+    """Go through `steps`: each says as how many keys it counts. The command may be applied before
+    their end, and then does the rest at once."""
+
+    __slots__ = ("path", "reads", "removals", "steps")
+
+    def __init__(self, removals: Removals) -> None:
+        """Of a command that only deletes; see `of_txn` for transactions."""
+        self.removals = removals
+        self.path: Path | None = None
+        # For the first ranges of the path, in order: the answer, or None if it has to wait.
+        self.reads: list[RangeResult | None] = []
+        self.steps = self._remove()
+
+    @classmethod
+    def of_txn(
+        cls,
+        txn: Txn,
+        loaded: Mapping[CodedValue, bytes],
+        index: KeyIndex,
+        history: History,
+        leases: LeaseTable,
+        readable_from: int | None,
+    ) -> Preparation:
+        """`readable_from` is the compaction's revision; None if nobody wants the answers."""
+        own = cls({})
+
+        def steps() -> Iterator[int]:
+            reading, revision = Reading(index, history, loaded), history.newest
+            own.path = yield from _counted(reading.path(txn))
+            leaves = leaves_of(own.path)
+            if readable_from is not None:
+                try:
+                    check_ranges(leaves, revision, readable_from)
+                except StoreError:
+                    return  # it will be refused
+                yield from _counted(own._read(reading, leaves, revision))
+            own.removals = removals_in(leaves, index, leases, revision + 1)
+            yield from own._remove()
+
+        own.steps = steps()
+        return own
+
+    def _read(self, reading: Reading, leaves: Sequence[Leaf], revision: int) -> Steps[None]:
+        """A range sees the transaction's writes before it, unless it names a revision."""
+        written: list[tuple[bytes, bytes]] = []
+        for leaf in leaves:
+            if not isinstance(leaf, Range):
+                written.append(span_of(leaf))
+            elif leaf.range_end and (0 < leaf.revision <= revision or not _meets(leaf, written)):
+                self.reads.append((yield from reading.range(leaf)))
+            else:
+                self.reads.append(None)
+
+    def _remove(self) -> Iterator[int]:
+        for removal in self.removals.values():
+            while not removal.is_worked_out:
+                yield removal.step()
+
+
+def _meets(request: Range, spans: Sequence[tuple[bytes, bytes]]) -> bool:
+    start, end = span_of(request)
+    return any((not end or first < end) and (not last or start < last) for first, last in spans)
+
+
+def _counted(steps: Steps[T]) -> Generator[int, None, T]:
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        yield KEYS_PER_STEP

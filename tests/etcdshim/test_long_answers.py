@@ -1,0 +1,59 @@
+"""Answers that are made piece by piece are those that protobuf makes at once."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from etcdshim.api import convert, long_answers
+from etcdshim.api.header import Headers
+from etcdshim.memory_backend import MemoryBackend
+from racos.mvcc.command import (
+    DeleteRange,
+    DeleteResult,
+    Put,
+    Range,
+    RangeResult,
+    SortOrder,
+    SortTarget,
+    Txn,
+)
+
+KEYS = 3000
+ALL = Range(b"k", b"l")
+EMPTYING = DeleteRange(b"k", b"l", prev_kv=True)
+BY_VALUE = ALL._replace(sort_target=SortTarget.VALUE, sort_order=SortOrder.DESCEND, limit=2900)
+ASKED = {
+    "list": ALL._replace(limit=2900),
+    "list by value": BY_VALUE,
+    "deletion": EMPTYING,
+    "deletion in a transaction": Txn((), (Put(b"a", prev_kv=True), EMPTYING, Range(b"a")), ()),
+    "nested": Txn((), (Txn((), (Txn(), BY_VALUE, Put(b"k0001", prev_kv=True)), ()),), ()),
+    "many short lists": Txn((), (ALL._replace(limit=400),) * 8, ()),
+}
+
+
+@pytest.mark.parametrize("asked", ASKED.values(), ids=ASKED)
+async def test_the_same_message_and_others_go_on_meanwhile(asked):
+    backend = MemoryBackend(inline_limit=100)
+    for number in range(KEYS):
+        size = 400_000 if number % 400 < 3 else 7 * number % 150
+        await backend.propose(Put(b"k%04d" % number, bytes([number % 251]) * size))
+    result = backend.range(asked) if isinstance(asked, Range) else await backend.propose(asked)
+    headers = Headers(backend)
+    responses, coded = convert.Responses(headers), convert.coded_values(result)
+    make = {RangeResult: responses.range, DeleteResult: responses.delete}.get(
+        type(result), responses.txn
+    )
+    expected = make(result, dict(zip(coded, await backend.load(coded), strict=True)))
+
+    assert long_answers.is_long(result)
+    header = headers.encoded(result.revision)
+    work, turns = asyncio.ensure_future(long_answers.answer(backend, header, result)), 0
+    while not work.done():
+        await asyncio.sleep(0)
+        turns += 1
+    assert type(expected).FromString(work.result().SerializeToString()) == expected
+    assert turns > KEYS // 512
+    assert max(map(len, work.result().parts)) < 1_500_000
