@@ -405,11 +405,8 @@ class KeyIndex:
         missing = [LIVE + name for name, each in zip(names, records, strict=True) if each is None]
         if not missing:
             return list(filter(None, records))
-        if apart or len(missing) <= FEW:
-            found = iter(self._shelf.many(missing))
-        else:
-            stored = dict(self._shelf.scan(missing[0], missing[-1] + b"\x00"))
-            found = map(stored.get, missing)
+        read = self._shelf.many if apart or len(missing) <= FEW else self._shelf.neighbours
+        found = iter(read(missing))
         present = [each or next(found) for each in records]
         assert None not in present, "these keys are live"
         return list(filter(None, present))

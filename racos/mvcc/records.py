@@ -12,8 +12,8 @@ that is replaced gives its bytes back, so a few keys that change all the time pu
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import filterfalse, islice
-from typing import TypeAlias
+from itertools import filterfalse
+from typing import TypeAlias, cast
 
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import (
@@ -121,28 +121,26 @@ class Records:
 
     def neighbours(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
         """As `peek`, of keys in order, mostly with few other live ones between them. None also for
-        those on the shelf alone that are not worth a scan: up to `FEW`, or far apart."""
+        up to `FEW` that are on the shelf alone: they are not worth a scan."""
         young, old = self._young.get, self._old.get
         sample = [young(key) or old(key) for key in keys[::_SAMPLED]]
         if len(keys) > _SAMPLED and 2 * sample.count(None) > len(sample):
-            return self._scan(keys, len(keys))  # which passes by the others anyway
+            return self._scan(keys)  # which passes by the others anyway
         kvs = self._all_read(keys, [young(key) or old(key) for key in keys])
         missing = [index for index, kv in enumerate(kvs) if kv is None]
         if len(missing) > FEW:
-            found = self._scan([keys[at] for at in missing], len(keys))
+            found = self._scan([keys[at] for at in missing])
             for index, kv in zip(missing, found, strict=True):
                 kvs[index] = kv
         return kvs
 
-    def _scan(self, keys: Sequence[bytes], expected: int) -> Sequence[KeyValue | None]:
-        """What the shelf has of keys in order. It gives up where there are far more than `expected`
-        from the first to the last, as when many came since a list began."""
-        found = self._shelf.scan(LIVE + keys[0], LIVE + keys[-1] + b"\x00")
-        entries = list(islice(found, 2 * expected))
-        if len(entries) == len(keys) and [entry[1:] for entry, _ in entries] == keys:
-            return decode_records(keys, [data for _, data in entries])
-        stored = dict(entries).get
-        return [decode_record(key, data) if (data := stored(LIVE + key)) else None for key in keys]
+    def _scan(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+        """What the shelf has of keys in order."""
+        records = self._shelf.neighbours([LIVE + key for key in keys])
+        if all(records):
+            return decode_records(keys, cast(list[bytes], records))
+        pairs = zip(keys, records, strict=True)
+        return [None if data is None else decode_record(key, data) for key, data in pairs]
 
     def _all_read(
         self, keys: Sequence[bytes], versions: Sequence[Version | None]

@@ -42,6 +42,9 @@ class Shelf(Protocol):
     def many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """What `get` says of each; cheaper than as many calls."""
 
+    def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        """As `many`, of at least one key, in order; cheaper where few others lie between them."""
+
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
@@ -116,6 +119,9 @@ class MemoryShelf:
 
     def many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         return [self._map.get(key) for key in keys]
+
+    def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        return self.many(keys)
 
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False

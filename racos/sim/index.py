@@ -48,6 +48,9 @@ class SimIndex(MemoryShelf):
     def many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         return self._index.many(keys)
 
+    def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        return self._index.neighbours(keys)
+
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:

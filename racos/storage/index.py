@@ -32,6 +32,7 @@ from rocksdict import (
     Options,
     Rdict,
     RdictIter,
+    ReadOptions,
     WriteBatch,
     WriteOptions,
 )
@@ -73,6 +74,8 @@ LARGE_VALUE_BYTES = 1024  # from here on a value is written once, beside the sor
 OWNER = b"\xffowner"  # format, member and cluster; above every key that others can scan
 DAMAGED = "DAMAGED"
 _VALUE_FILES = "blob_garbage_collection_age_cutoff"  # such a part of them may be rewritten
+_READ_AHEAD_BYTES = 64 << 10
+_PASSED_MAX = 8  # to pass so many entries costs about as much as to seek
 _first = itemgetter(0)
 
 _Change: TypeAlias = tuple[bytes, bytes | None]
@@ -100,6 +103,10 @@ class Index:
         self._write_options = WriteOptions()
         # A property; the library's stub calls it a method.
         self._write_options.disable_wal = True  # type: ignore[method-assign, assignment]
+        # Lists pass by once: their blocks come with few reads, and push no others out of the cache.
+        self._list_options = ReadOptions()
+        self._list_options.fill_cache(False)  # type: ignore[call-arg]  # its stub is wrong
+        self._list_options.set_readahead_size(_READ_AHEAD_BYTES)
         # What the database may not have yet, None for deleted: of the open step, and of committed
         # ones in two halves. All of the older half goes at once, when the last step in it is
         # written; so nobody has to look for each key whether its newest value is.
@@ -154,10 +161,14 @@ class Index:
             stored: Any = self._db.get(list(keys))
         except Exception as error:  # as above
             self._fail(error)
-        for ahead in (self._old, self._young, self._step):
-            if ahead:
-                stored = [ahead.get(key, value) for key, value in zip(keys, stored, strict=True)]
-        return list(stored)
+        return self._newest(keys, stored)
+
+    def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        try:
+            return self._newest(keys, _walk(self._iterator(self._list_options), keys))
+        except Exception as error:  # as above
+            text = str(error)
+        return self._fail(text)  # not inside the handler: see `_entries`
 
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False
@@ -351,6 +362,13 @@ class Index:
             if not _lacks_space(error) and "Shutdown in progress" not in str(error):
                 self._damage = f"{self.directory}: index cannot be compacted: {error}"
 
+    def _newest(self, keys: Sequence[bytes], values: list[bytes | None]) -> list[bytes | None]:
+        """What the database has of these keys, or what it is going to have."""
+        for ahead in (self._old, self._young, self._step):
+            if ahead:
+                values = list(map(ahead.get, keys, values))
+        return values
+
     def _ahead_between(self, start: bytes, end: bytes, reverse: bool) -> list[Iterator[_Change]]:
         """What the database may not have yet of a range, in layers from the oldest on."""
         layers = []
@@ -363,10 +381,10 @@ class Index:
                 layers.append(_changes_at(ahead, keys, places[::-1] if reverse else places))
         return layers
 
-    def _iterator(self) -> RdictIter:
+    def _iterator(self, options: ReadOptions | None = None) -> RdictIter:
         if self._is_closed:
             raise ShelfClosed
-        return self._db.iter()
+        return self._db.iter(options)
 
     def _entries(
         self, entries: RdictIter, start: bytes, end: bytes, reverse: bool
@@ -462,6 +480,32 @@ def owner_of(member_id: int, cluster_id: int) -> bytes:
 def erase(directory: Path) -> None:
     """Remove an index, whatever state it is in."""
     shutil.rmtree(directory, ignore_errors=True)
+
+
+def _walk(entries: RdictIter, keys: Sequence[bytes]) -> list[bytes | None]:
+    """What the database has of keys in order. An iterator that has ended, or has met damage, has
+    the key None."""
+    values: list[bytes | None] = []
+    entries.seek(keys[0])
+    for key in keys:
+        if entries.key() == key or _reaches(entries, key):
+            values.append(entries.value())
+            entries.next()
+        else:
+            values.append(None)
+    entries.status()
+    return values
+
+
+def _reaches(entries: RdictIter, key: bytes) -> bool:
+    """Go on to that key, or where it would be; whether it is there."""
+    for _ in range(_PASSED_MAX):
+        found: bytes | None = entries.key()
+        if found is None or found >= key:
+            return found == key
+        entries.next()
+    entries.seek(key)
+    return bool(entries.key() == key)
 
 
 def _batch_of(changes: Changes) -> WriteBatch:

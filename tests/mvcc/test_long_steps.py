@@ -247,12 +247,11 @@ def test_the_events_of_a_large_revision_are_looked_up_when_they_are_read():
 
 
 class ReadShelf(MemoryShelf):
-    entries = 0  # that scans have given
+    entries = 0  # that lists have asked for
 
-    def scan(self, start, end, reverse=False):
-        for entry in super().scan(start, end, reverse):
-            self.entries += 1
-            yield entry
+    def neighbours(self, keys):
+        self.entries += len(keys)
+        return super().neighbours(keys)
 
 
 def test_a_guard_over_a_range_is_looked_at_once_and_only_until_it_fails():
@@ -271,7 +270,7 @@ def test_a_guard_over_a_range_is_looked_at_once_and_only_until_it_fails():
     assert entries < 1000
     holds, entries = read_for(CompareResult.EQUAL, CompareTarget.VERSION, 1)
     assert holds
-    assert entries <= 3000
+    assert 2000 < entries <= 3000
     holds, _ = read_for(CompareResult.LESS, CompareTarget.MOD, 3001)
     assert not holds, "for the last key"
 
@@ -284,4 +283,4 @@ def test_a_filtered_page_in_key_order_is_read_only_until_it_is_full():
     page = finish(store.range_in_steps(ALL._replace(min_mod_revision=12, limit=2)))
     assert [kv.key for kv in page.kvs] == [b"pods/00010", b"pods/00011"]
     assert (page.count, page.more) == (3000, True)
-    assert shelf.entries < 1000
+    assert 0 < shelf.entries < 1000

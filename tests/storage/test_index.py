@@ -95,6 +95,11 @@ def compare(index: Index, model: MemoryShelf, rng: random.Random) -> None:
     assert list(index.keys(one, other)) == list(model.keys(one, other))
     assert index.get(one) == model.get(one)
     assert index.many([one, other, b"absent"]) == model.many([one, other, b"absent"])
+    there = list(model.keys(one, other))
+    some = there[:: rng.choice((2, 8, 9, 10))]
+    for keys in (there, some, sorted({one, *some, other})):
+        if keys:
+            assert index.neighbours(keys) == model.many(keys)
 
 
 def compare_snapshots(one: Snapshot, other: Snapshot, rng: random.Random) -> None:
@@ -159,6 +164,7 @@ def test_a_read_of_an_index_closed_meanwhile_ends_and_finds_no_damage(
     for read in (
         lambda: index.get(b"k1"),
         lambda: index.many([b"k1"]),
+        lambda: index.neighbours([b"k1"]),
         lambda: index.scan(b"", KEYS_END),
         lambda: index.keys(b"", KEYS_END),
         index.snapshot,
@@ -269,11 +275,16 @@ def filled(directory: Path) -> list[Path]:
     return sorted(directory.glob("*.sst")) + sorted(directory.glob("*.blob"))
 
 
-def read_everything(directory: Path) -> int:
+def listed(index: Index) -> list[tuple[bytes, bytes]]:
+    keys = [name % number for name in (b"k%05d", b"large%05d") for number in range(3000)]
+    return list(zip(keys, index.neighbours(keys), strict=True))
+
+
+def read_everything(directory: Path, read=contents) -> int:
     """Read all entries, and check them; ShelfError where something is damaged."""
     index = open_index(directory)
     try:
-        entries = contents(index)
+        entries = read(index)
     finally:
         index.close()
     for key, value in entries:
@@ -284,8 +295,9 @@ def read_everything(directory: Path) -> int:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("place", [0, 1], ids=["sorted", "large"])
+@pytest.mark.parametrize("read", [contents, listed])
 def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
-    tmp_path: Path, place: int, seed: int
+    tmp_path: Path, place: int, seed: int, read
 ) -> None:
     files = filled(tmp_path / "index")
     victim, rng = files[place], random.Random(seed)
@@ -294,7 +306,7 @@ def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     victim.write_bytes(data)
     line = ""
     try:
-        assert read_everything(tmp_path / "index") == 6000
+        assert read_everything(tmp_path / "index", read) == 6000
     except ShelfError as error:
         line = str(error)
     assert line == "" or (str(tmp_path / "index") in line and "\n" not in line)
