@@ -1,0 +1,160 @@
+"""`python -m tests.robustness.waits`: how long others wait for a request about many keys.
+
+For each such request, prints the longest time that a serializable get to the same member took
+meanwhile. The request is made by another process: its answer would hold up the one that measures.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Callable
+from concurrent.futures import Executor, ProcessPoolExecutor
+from multiprocessing import get_context
+from typing import NamedTuple
+
+import grpc
+
+from cluster.stock import EtcdCluster
+from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.pb.rpc_pb2_grpc import KVStub, LeaseStub, MaintenanceStub, WatchStub
+from tests.compat.endpoints import channel
+
+ALL = {"key": b"many/", "range_end": b"many0"}
+LEASE = 7
+OTHER = pb.RequestOp(request_put=pb.PutRequest(key=b"other"))
+AFTERMATH_SECONDS = 1.0  # some work is done after the answer
+PATIENCE_SECONDS = 120.0
+
+
+class Asker:
+    """The requests; `revision` is the one at which all keys were there."""
+
+    def __init__(self, connection: grpc.Channel, revision: int) -> None:
+        self._connection = connection
+        self._revision = revision
+        self._kv = KVStub(connection)
+
+    def list(self, **fields: object) -> None:
+        self._kv.Range(pb.RangeRequest(**ALL, **fields), timeout=PATIENCE_SECONDS)
+
+    def guard(self, version: int) -> None:
+        compare = pb.Compare(**ALL, target=pb.Compare.VERSION, version=version)
+        self._kv.Txn(pb.TxnRequest(compare=[compare], success=[OTHER]), timeout=PATIENCE_SECONDS)
+
+    def write_and_list(self, put: bytes, *, old: bool = False) -> None:
+        wanted = pb.RangeRequest(**ALL, revision=self._revision - 1 if old else 0, keys_only=True)
+        write = pb.RequestOp(request_put=pb.PutRequest(key=put, lease=LEASE))
+        request = pb.TxnRequest(success=[write, pb.RequestOp(request_range=wanted)])
+        self._kv.Txn(request, timeout=PATIENCE_SECONDS)
+
+    def lease_keys(self) -> None:
+        request = pb.LeaseTimeToLiveRequest(ID=LEASE, keys=True)
+        LeaseStub(self._connection).LeaseTimeToLive(request, timeout=PATIENCE_SECONDS)
+
+    def delete(self, *, prev_kv: bool = False) -> None:
+        request = pb.DeleteRangeRequest(**ALL, prev_kv=prev_kv)
+        self._kv.DeleteRange(request, timeout=PATIENCE_SECONDS)
+
+    def revoke(self) -> None:
+        request = pb.LeaseRevokeRequest(ID=LEASE)
+        LeaseStub(self._connection).LeaseRevoke(request, timeout=PATIENCE_SECONDS)
+
+    def watch(self) -> None:
+        create = pb.WatchCreateRequest(**ALL, start_revision=self._revision + 1, prev_kv=True)
+        requests = iter([pb.WatchRequest(create_request=create)])
+        for answer in WatchStub(self._connection).Watch(requests, timeout=PATIENCE_SECONDS):
+            if any(event.type == event.DELETE for event in answer.events):
+                return
+
+    def snapshot(self) -> None:
+        stub = MaintenanceStub(self._connection)
+        for _ in stub.Snapshot(pb.SnapshotRequest(), timeout=PATIENCE_SECONDS):
+            pass
+
+
+class Case(NamedTuple):
+    ask: Callable[[Asker], None]
+    is_fresh: bool = False  # it needs a new cluster, as the one before has lost its keys
+
+
+CASES = {
+    "a sorted list with a short answer": Case(
+        lambda asker: asker.list(sort_target="VALUE", sort_order="ASCEND", limit=1), is_fresh=True
+    ),
+    "a list of all names": Case(lambda asker: asker.list(keys_only=True)),
+    "a list of all values": Case(Asker.list),
+    "a guard that fails at its first key": Case(lambda asker: asker.guard(0)),
+    "a guard that holds": Case(lambda asker: asker.guard(1)),
+    "a write and a list": Case(lambda asker: asker.write_and_list(b"other")),
+    "a write and an old list": Case(lambda asker: asker.write_and_list(b"other", old=True)),
+    "a write and a list that has it": Case(lambda asker: asker.write_and_list(b"many/new")),
+    "the keys of a lease": Case(Asker.lease_keys),
+    "a range delete": Case(Asker.delete),
+    "a watch that begins before it": Case(Asker.watch),
+    "a snapshot with it": Case(Asker.snapshot),
+    "a range delete with the previous values": Case(
+        lambda asker: asker.delete(prev_kv=True), is_fresh=True
+    ),
+    "the end of a lease": Case(Asker.revoke, is_fresh=True),
+}
+
+
+def fill(endpoint: str, keys: int, size: int) -> int:
+    """Put the keys, all with one lease; the revision then."""
+    with channel(endpoint) as connection:
+        LeaseStub(connection).LeaseGrant(pb.LeaseGrantRequest(ID=LEASE, TTL=3600))
+        for first in range(0, keys, 125):
+            request = pb.TxnRequest()
+            for number in range(first, min(first + 125, keys)):
+                put = request.success.add().request_put
+                put.key, put.value, put.lease = b"many/%08d" % number, bytes(size), LEASE
+            answer = KVStub(connection).Txn(request, timeout=PATIENCE_SECONDS)
+    return answer.header.revision
+
+
+def ask(endpoint: str, name: str, revision: int) -> None:
+    with channel(endpoint) as connection:
+        CASES[name].ask(Asker(connection, revision))
+
+
+def longest_wait(other: Executor, endpoint: str, name: str, revision: int) -> float:
+    """In seconds."""
+    get, longest = pb.RangeRequest(key=b"other", serializable=True), 0.0
+    with channel(endpoint) as connection:
+        stub, asked = KVStub(connection), other.submit(ask, endpoint, name, revision)
+        last_busy = time.monotonic()
+        while (begun := time.monotonic()) < last_busy + AFTERMATH_SECONDS:
+            stub.Range(get, timeout=PATIENCE_SECONDS)
+            longest = max(longest, time.monotonic() - begun)
+            time.sleep(0.002)
+            if not asked.done():
+                last_busy = time.monotonic()
+    asked.result()
+    return longest
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("--keys", type=int, default=100_000)
+    parser.add_argument("--size", type=int, default=256, help="bytes of a value")
+    parser.add_argument("--etcd", metavar="FILE", help="that stock etcd instead")
+    options = parser.parse_args()
+    series: list[list[str]] = []
+    for name, case in CASES.items():
+        series += [[]] if case.is_fresh else []
+        series[-1].append(name)
+    with ProcessPoolExecutor(1, get_context("spawn")) as other:
+        for names in series:
+            with EtcdCluster(etcd=options.etcd) if options.etcd else LocalCluster() as cluster:
+                endpoint = cluster.endpoints()[0]
+                revision = other.submit(fill, endpoint, options.keys, options.size).result()
+                time.sleep(AFTERMATH_SECONDS)
+                for name in names:
+                    waited = longest_wait(other, endpoint, name, revision)
+                    print(f"{name:42}{waited * 1000:6.0f} ms", flush=True)
+
+
+if __name__ == "__main__":
+    main()
