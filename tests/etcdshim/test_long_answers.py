@@ -30,7 +30,7 @@ ASKED = {
     "deletion": EMPTYING,
     "deletion in a transaction": Txn((), (Put(b"a", prev_kv=True), EMPTYING, Range(b"a")), ()),
     "nested": Txn((), (Txn((), (Txn(), BY_VALUE, Put(b"k0001", prev_kv=True)), ()),), ()),
-    "many short lists": Txn((), (ALL._replace(limit=400),) * 8, ()),
+    "many short lists": Txn((), (ALL._replace(limit=400, keys_only=True),) * 8, ()),
 }
 
 

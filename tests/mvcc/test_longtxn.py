@@ -9,7 +9,7 @@ import pytest
 
 from racos.mvcc import longrange, longtxn, txn
 from racos.mvcc.command import Compact, DeleteRange, Put, Range, Txn, TxnResult
-from racos.mvcc.errors import StoreError
+from racos.mvcc.errors import Compacted, StoreError
 from racos.mvcc.store import Store
 from tests.mvcc.calls import Calls
 from tests.mvcc.coded import load, plain_command, plain_result
@@ -55,6 +55,21 @@ def test_prepared_wholly_or_in_part(seed):
         if rng.random() < 0.3:
             store.commit()
     assert store.state_digest() == silent.state_digest()
+
+
+def test_a_revision_that_was_dropped_is_refused_and_not_looked_for():
+    store = Store(recent_bytes=0)
+    for _ in range(10):
+        store.apply(Put(b"a"))
+        store.commit()
+    store.apply(Compact(store.revision))
+    while not store.compact_some(100):
+        pass
+    command = Txn((), (Put(b"c"), Range(b"a", b"b", revision=3)))
+    prepared = store.prepare(command)
+    sum(prepared.steps)
+    with pytest.raises(Compacted):
+        store.apply(command, preparation=prepared)
 
 
 def reads_of(whole):
