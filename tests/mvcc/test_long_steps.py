@@ -275,6 +275,16 @@ def test_a_guard_over_a_range_is_looked_at_once_and_only_until_it_fails():
     assert not holds, "for the last key"
 
 
+def test_the_values_that_a_guard_needs_are_looked_for_once_and_not_at_each_step():
+    shelf = ReadShelf()
+    store = Store(shelf, cache_bytes=0)
+    put(store, names(5000))
+    guard = Compare(CompareResult.GREATER, CompareTarget.VALUE, b"pods/", b" ", b"pods0")
+    result, _ = applied(store, Txn((guard,), (Put(b"other"),)))
+    assert result.succeeded
+    assert 5000 < shelf.entries <= 2 * 5000
+
+
 def test_a_filtered_page_in_key_order_is_read_only_until_it_is_full():
     shelf = ReadShelf()
     store = Store(shelf, cache_bytes=0)

@@ -65,7 +65,7 @@ def test_a_revision_that_was_dropped_is_refused_and_not_looked_for():
     store.apply(Compact(store.revision))
     while not store.compact_some(100):
         pass
-    command = Txn((), (Put(b"c"), Range(b"a", b"b", revision=3)))
+    command = Txn((), (Put(b"c"), Range(b"a", b"b", revision=store.revision - 2)))
     prepared = store.prepare(command)
     sum(prepared.steps)
     with pytest.raises(Compacted):

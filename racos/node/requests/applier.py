@@ -248,8 +248,8 @@ class Applier:
 
     def _ready(self, command: Command) -> bool:
         """Whether the bytes that applying this command needs are here; else start loading them."""
-        if not isinstance(command, Txn | ByUser):
-            return True
+        if self._preparation is not None or not isinstance(command, Txn | ByUser):
+            return True  # a preparation begins with them
         missing = [v for v in self.store.values_needed(command) if v not in self._loaded]
         if not missing:
             return True
