@@ -188,23 +188,32 @@ class History:
             raise Compacted(f"revision {revision} has been compacted")
         return revision == compact_revision and not self.keeps_replaced(revision)
 
-    def revisions(self, first: int, last: int, keys: tuple[bytes, bytes]) -> Sequence[int]:
+    def revisions(
+        self, first: int, last: int, keys: tuple[bytes, bytes], compacted: Callable[[], int]
+    ) -> Iterator[int]:
         """Those of [first, last] that changed a key of the range `keys`.
 
         Much cheaper than to look at the events of each: most watchers begin a little behind, and
-        nothing that concerns them has happened since. Raises Inconsistent.
+        nothing that concerns them has happened since. Those on the shelf come one by one, so that
+        their events need not read them again. Raises Inconsistent, and as `events` does.
         """
         if keys == EVERY_KEY:
-            return range(first, last + 1)
+            yield from range(first, last + 1)
+            return
+        while first <= last and first < self._first_recent:
+            if first < compacted():
+                raise Compacted(f"revision {first} has been compacted")
+            if self._touches(first, keys):
+                yield first
+            first += 1
+        if first <= last:
+            yield from self._recent_revisions(first, last, keys)
+
+    def _recent_revisions(self, first: int, last: int, keys: tuple[bytes, bytes]) -> list[int]:
         start, end = keys
-        recent = max(first, self._first_recent)
-        found = [
-            revision
-            for revision in range(first, min(last + 1, recent))
-            if self._touches(revision, keys)
-        ]
+        found: list[int] = []
         stop = last + 1 - self._first_recent
-        for revision, entry in enumerate(self._recent[recent - self._first_recent : stop], recent):
+        for revision, entry in enumerate(self._recent[first - self._first_recent : stop], first):
             if isinstance(entry, list):
                 if self._touches(revision, keys):
                     found.append(revision)

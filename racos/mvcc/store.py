@@ -687,11 +687,11 @@ class Store:
     def _iterate_history(
         self, start: int, end: int, keys: tuple[bytes, bytes]
     ) -> Iterator[tuple[int, Sequence[Event]]]:
-        for revision in self._history.revisions(start, end, keys):
-            events = self._history.events(
-                revision, self.compact_revision, keys, lambda: self.compact_revision
-            )
-            yield revision, events
+        def compacted() -> int:
+            return self.compact_revision
+
+        for revision in self._history.revisions(start, end, keys, compacted):
+            yield revision, self._history.events(revision, compacted(), keys, compacted)
 
 
 def _done(revision: int, *, is_delete: bool) -> PutResult | DeleteResult:

@@ -10,6 +10,7 @@ import tracemalloc
 import pytest
 
 from racos.mvcc.command import (
+    Compact,
     Compare,
     CompareResult,
     CompareTarget,
@@ -21,6 +22,7 @@ from racos.mvcc.command import (
     SortTarget,
     Txn,
 )
+from racos.mvcc.errors import Compacted
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
@@ -244,6 +246,32 @@ def test_the_events_of_a_large_revision_are_looked_up_when_they_are_read():
     assert view.changed_keys(revision) == names(3000)
     view.close()
     assert shelf.searches < 100
+
+
+def test_the_names_of_a_large_revision_are_read_once():
+    shelf = CountingShelf()
+    store = Store(shelf, recent_bytes=0)
+    put(store, names(3000))
+    delete(store, b"pods/", b"pods0")
+    revision = store.revision
+    put(store, [b"other"])
+    shelf.searches = 0
+    found = store.history(revision, store.revision, (b"pods/", b"pods0"))
+    assert [len(events) for _, events in found] == [3000]
+    assert shelf.searches == 2, "one for each revision"
+
+
+def test_a_reader_of_some_keys_is_told_when_a_compaction_has_passed_it():
+    store = Store(recent_bytes=0)
+    for key in (b"a", b"x", b"y", b"a", b"z"):
+        put(store, [key])
+    found = store.history(2, store.revision, (b"a", b"b"))
+    assert next(found)[0] == 2
+    store.apply(Compact(store.revision))
+    while not store.compact_some(100):
+        pass
+    with pytest.raises(Compacted):
+        next(found)
 
 
 class ReadShelf(MemoryShelf):
