@@ -43,7 +43,7 @@ class Shelf(Protocol):
         """What `get` says of each; cheaper than as many calls."""
 
     def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        """As `many`, of at least one key, in order; cheaper where few others lie between them."""
+        """As `many`, of keys in order; cheaper where few others lie between them."""
 
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False

@@ -486,7 +486,8 @@ def _walk(entries: RdictIter, keys: Sequence[bytes]) -> list[bytes | None]:
     """What the database has of keys in order. An iterator that has ended, or has met damage, has
     the key None."""
     values: list[bytes | None] = []
-    entries.seek(keys[0])
+    if keys:
+        entries.seek(keys[0])
     for key in keys:
         if entries.key() == key or _reaches(entries, key):
             values.append(entries.value())

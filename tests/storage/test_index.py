@@ -98,8 +98,7 @@ def compare(index: Index, model: MemoryShelf, rng: random.Random) -> None:
     there = list(model.keys(one, other))
     some = there[:: rng.choice((2, 8, 9, 10))]
     for keys in (there, some, sorted({one, *some, other})):
-        if keys:
-            assert index.neighbours(keys) == model.many(keys)
+        assert index.neighbours(keys) == model.many(keys)
 
 
 def compare_snapshots(one: Snapshot, other: Snapshot, rng: random.Random) -> None:
