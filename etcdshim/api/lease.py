@@ -91,7 +91,8 @@ class LeaseService:
             return response
         response.TTL = int(lease.remaining)
         response.grantedTTL = lease.ttl
-        response.keys.extend(lease.keys)
+        if request.keys:  # only then was the caller's right to them checked
+            response.keys.extend(lease.keys)
         return response
 
     async def leases(self, _request: pb.LeaseLeasesRequest, call: Call) -> pb.LeaseLeasesResponse:

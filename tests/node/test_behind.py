@@ -163,6 +163,7 @@ def test_leases_come_with_their_count_of_renewals() -> None:
     assert {table.renewals for table in tables} == {3}
     assert {(each.id, each.ttl, each.renewal) for each in tables[1]} == {(7, 500, 3), (8, 500, 2)}
     assert tables[1].get(7).keys == {b"leased"}  # type: ignore[union-attr]
+    assert cluster.driver(1).leases.info(7, with_keys=False).keys == ()
     info = cluster.driver(1).leases.info(7)
     assert info is not None
     assert info.remaining > 490
