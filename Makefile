@@ -17,9 +17,10 @@ MINUTES ?= 4
 RATE ?= 150
 SEED ?= 1
 VENV := .venv
+BIN := $(VENV)/bin
+
 # Containers often set it. Each of the many servers that tests start would compile all of Racos anew.
 unexport PYTHONDONTWRITEBYTECODE
-BIN := $(VENV)/bin
 
 .PHONY: help up down test soak coverage lint format bench micro clean
 

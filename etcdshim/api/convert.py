@@ -26,7 +26,6 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.mvcc.ranges import finish
-from racos.varint import varint as varint
 
 Loaded = Mapping[CodedValue, bytes]
 

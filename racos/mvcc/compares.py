@@ -17,6 +17,8 @@ from racos.mvcc.ranges import KEYS_PER_STEP
 
 _ABSENT = KeyValue(b"", 0, 0, 0, b"", 0)
 
+_ORDERING = (CompareResult.GREATER, CompareResult.LESS)
+
 _NUMBERS: dict[int, Callable[[KeyValue], int]] = {
     CompareTarget.VERSION: attrgetter("version"),
     CompareTarget.CREATE: attrgetter("create_revision"),
@@ -64,8 +66,7 @@ def holds_of(
 
 def needs_bytes(compare: Compare) -> bool:
     """Whether it orders values: of coded ones, that alone cannot be told by length and digest."""
-    is_order = compare.result in (CompareResult.GREATER, CompareResult.LESS)
-    return is_order and compare.target == CompareTarget.VALUE
+    return compare.result in _ORDERING and compare.target == CompareTarget.VALUE
 
 
 def _parts(index: KeyIndex, compare: Compare) -> Iterable[Sequence[KeyValue]]:
@@ -107,7 +108,7 @@ def _coded_holds(
     """Compare without the bytes: equality by length and digest, order only where it follows."""
     if stored.length == len(literal) and stored.digest == digest(literal):
         return _verdict(result, 0)
-    if not literal or result not in (CompareResult.GREATER, CompareResult.LESS):
+    if not literal or result not in _ORDERING:
         return _verdict(
             result, 1
         )  # unequal is all that counts; and every value is above the empty one

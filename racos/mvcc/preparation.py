@@ -6,8 +6,7 @@ command may be applied meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Mapping, Sequence
-from typing import TypeVar
+from collections.abc import Iterator, Mapping, Sequence
 
 from racos.mvcc.command import CodedValue, Range, RangeResult, Txn
 from racos.mvcc.errors import StoreError
@@ -20,8 +19,6 @@ from racos.mvcc.steps import Steps
 from racos.mvcc.txn import Leaf, Path, Removals, check_ranges, leaves_of, removals_in, span_of
 
 __all__ = ["Preparation"]
-
-T = TypeVar("T")
 
 
 class Preparation:
@@ -51,20 +48,21 @@ class Preparation:
         """`readable_from` is the compaction's revision; None if nobody wants the answers."""
         own = cls({})
 
-        def steps() -> Iterator[int]:
+        def steps() -> Iterator[int | None]:
             reading, revision = Reading(index, history, loaded), history.newest
-            own.path = yield from _counted(reading.path(txn))
+            own.path = yield from reading.path(txn)
             leaves = leaves_of(own.path)
             if readable_from is not None:
                 try:
                     check_ranges(leaves, revision, readable_from)
                 except StoreError:
                     return  # it will be refused
-                yield from _counted(own._read(reading, leaves, revision))
+                yield from own._read(reading, leaves, revision)
             own.removals = removals_in(leaves, index, leases, revision + 1)
             yield from own._remove()
 
-        own.steps = steps()
+        # A step of reading does not say how many keys it had.
+        own.steps = (KEYS_PER_STEP if keys is None else keys for keys in steps())
         return own
 
     def _read(self, reading: Reading, leaves: Sequence[Leaf], revision: int) -> Steps[None]:
@@ -87,13 +85,3 @@ class Preparation:
 def _meets(request: Range, spans: Sequence[tuple[bytes, bytes]]) -> bool:
     start, end = span_of(request)
     return any((not end or first < end) and (not last or start < last) for first, last in spans)
-
-
-def _counted(steps: Steps[T]) -> Generator[int, None, T]:
-    while True:
-        try:
-            next(steps)
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        yield KEYS_PER_STEP
