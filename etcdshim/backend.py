@@ -23,7 +23,6 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
-    KeyValue,
     Put,
     Range,
     RangeResult,
@@ -154,8 +153,8 @@ class Backend(Protocol):
     def range(self, request: Range) -> RangeResult:
         """Local read at once. Raises Compacted or FutureRevision."""
 
-    def present(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
-        """As `range`, of each key at `revision`; None for those that are not there."""
+    def present(self, keys: Sequence[bytes]) -> Sequence[bytes | None]:
+        """The record (`racos.mvcc.encoding`) of each key at `revision`; None if it is not there."""
 
     def is_long(self, request: Range) -> bool:
         """Whether `range` would hold up others, and `range_in_steps` is to be used."""

@@ -22,7 +22,6 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
-    KeyValue,
     LeaseExpire,
     LeaseRenew,
     LeaseRenewResult,
@@ -180,7 +179,7 @@ class MemoryBackend:
     def range(self, request: Range) -> RangeResult:
         return self._store.range(request)
 
-    def present(self, keys: Sequence[bytes]) -> Sequence[KeyValue | None]:
+    def present(self, keys: Sequence[bytes]) -> Sequence[bytes | None]:
         return self._store.present(keys)
 
     def is_long(self, request: Range) -> bool:

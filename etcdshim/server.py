@@ -47,7 +47,6 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
-    KeyValue,
     Put,
     Range,
     RangeResult,
@@ -101,7 +100,7 @@ class NodeBackend:
         self.read: Callable[[Waiting], None] = node.read
         self.range: Callable[[Range], RangeResult] = node.range
         self.read_all: Callable[[int, Waiting], None] = node.read_all
-        self.present: Callable[[Sequence[bytes]], Sequence[KeyValue | None]] = node.present
+        self.present: Callable[[Sequence[bytes]], Sequence[bytes | None]] = node.present
         self.is_long: Callable[[Range], bool] = node.is_long
         self.range_in_steps: Callable[[Range], Steps[RangeResult]] = node.range_in_steps
         self.keep_alive: Callable[[int], asyncio.Future[int]] = node.keep_alive

@@ -186,11 +186,6 @@ def answered(result: Result, loaded: Loaded) -> pb.TxnResponse:
     return response
 
 
-def keys_of(piece: RangeResult, loaded: Loaded) -> bytes:
-    """The keys of a piece alone, as fields of a RangeResponse."""
-    return key_value.fields(KVS_TAG, piece.kvs, loaded)
-
-
 def _with_bytes(kv: KeyValue, loaded: Loaded) -> KeyValue:
     if isinstance(kv.value, CodedValue):
         return kv._replace(value=loaded[kv.value])

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import TypeAlias
 
 from racos.mvcc.command import CodedValue, KeyValue
+from racos.mvcc.encoding import CODED, RECORD_BYTES, decode_coded, record_fields
+from racos.mvcc.listing import Listing
 from racos.varint import SHORT, varint
 
 _SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
+
+_Load: TypeAlias = Callable[[CodedValue], bytes | None]
 
 
 def bytes_of(kv: KeyValue, loaded: Mapping[CodedValue, bytes]) -> bytes:
@@ -40,7 +45,8 @@ def field(tag: bytes, kv: KeyValue, value: bytes) -> tuple[bytes, ...]:
 def fields(tag: bytes, kvs: Sequence[KeyValue], loaded: Mapping[CodedValue, bytes]) -> bytes:
     """As `field`, of each live key of a list, joined."""
     parts: list[bytes] = []
-    for kv, message in zip(kvs, messages(kvs, loaded.__getitem__), strict=True):
+    found = messages([kv.key for kv in kvs], kvs, loaded.__getitem__)
+    for kv, message in zip(kvs, found, strict=True):
         if message is None:
             parts += field(tag, kv, bytes_of(kv, loaded))
         else:
@@ -48,33 +54,48 @@ def fields(tag: bytes, kvs: Sequence[KeyValue], loaded: Mapping[CodedValue, byte
     return b"".join(parts)
 
 
+def first_fields(tag: bytes, listing: Listing, load: _Load) -> tuple[bytes, int]:
+    """As `fields`, up to the first key of which `messages` makes none; and of how many keys."""
+    found = list(iter(messages(listing.keys, listing.records, load).__next__, None))
+    parts = [tag] * (3 * len(found))
+    parts[1::3] = [SHORT[len(message)] for message in found]
+    parts[2::3] = found
+    return b"".join(parts), len(found)
+
+
 def messages(
-    kvs: Iterable[KeyValue], load: Callable[[CodedValue], bytes | None]
-) -> list[bytes | None]:
-    """Live keys as messages. Most are short, and need hardly a call; None for the others, and for
-    those of whose value `load` gives none."""
-    found: list[bytes | None] = []
+    keys: Iterable[bytes], versions: Iterable[bytes | KeyValue | None], load: _Load
+) -> Iterator[bytes | None]:
+    """Live keys, with their records or versions, as messages. Most are short, and need hardly a
+    call; None for the others, and for those of whose value `load` gives none."""
     last_lease, after = 0, b""
-    for key, create_revision, mod_revision, version, stored, lease in kvs:
+    for key, each in zip(keys, versions, strict=True):
+        if isinstance(each, bytes):
+            create_revision, mod_revision, version, lease, kind = record_fields(each)
+            stored = decode_coded(each) if kind == CODED else each[RECORD_BYTES:]
+        elif each is None:
+            yield None
+            continue
+        else:
+            _, create_revision, mod_revision, version, stored, lease = each
         if isinstance(stored, bytes):
             value: bytes | None = stored
         else:
             value = load(stored) if stored.length < _SHORT_BYTES_MAX else None
         if value is None or (size := len(value)) + (key_size := len(key)) > _SHORT_BYTES_MAX:
-            found.append(None)
+            yield None
             continue
         if lease != last_lease:
             last_lease, after = lease, _lease_field(lease) if lease else b""
         created = varint(create_revision)
-        found.append(b"".join((
+        yield b"".join((
             b"\x0a", SHORT[key_size], key,
             b"\x10", created,
             b"\x18", created if mod_revision == create_revision else varint(mod_revision),
             b"\x20", SHORT[version] if version < 0x4000 else varint(version),
             b"\x2a" + SHORT[size] if size else b"", value,
             after,
-        )))  # fmt: skip
-    return found
+        ))  # fmt: skip
 
 
 def _lease_field(lease: int) -> bytes:

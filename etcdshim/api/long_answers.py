@@ -13,9 +13,10 @@ from etcdshim.backend import Backend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import InParts
 from racos.mvcc.command import CodedValue, DeleteResult, KeyValue, RangeResult, Result, TxnResult
+from racos.mvcc.listing import Listing
 from racos.varint import varint
 
-__all__ = ["answer", "is_long"]
+__all__ = ["answer", "is_long", "keys"]
 
 _FEW_KEYS: Final = 16  # so many are never long, whatever their size: each is within a request's
 _PIECE_KEYS: Final = 512
@@ -25,7 +26,7 @@ _RESPONSES: Final = b"\x1a"  # the field of a TxnResponse
 _KINDS: Final = {RangeResult: b"\x0a", DeleteResult: b"\x1a", TxnResult: b"\x22"}
 _PREVIOUS: Final = b"\x1a"  # the field of a DeleteRangeResponse
 
-_Listing: TypeAlias = RangeResult | DeleteResult | TxnResult
+_WithKeys: TypeAlias = RangeResult | DeleteResult | TxnResult
 
 
 def is_long(result: Result) -> bool:
@@ -37,27 +38,27 @@ def is_long(result: Result) -> bool:
     return isinstance(result, TxnResult) and any(map(is_long, result.responses))
 
 
-async def answer(backend: Backend, header: bytes, result: _Listing) -> InParts:
+async def answer(backend: Backend, header: bytes, result: _WithKeys) -> InParts:
     """`header` is the answer's first field. Raises what `Backend.load` raises."""
     whole = InParts(header)
     whole.parts += await _fields(backend, result)
     return whole
 
 
-async def _fields(backend: Backend, result: _Listing) -> list[bytes]:
+async def _fields(backend: Backend, result: _WithKeys) -> list[bytes]:
     """All but the header."""
     if isinstance(result, RangeResult):
         if result.finish is not None:
             result = convert.finished(result, await values.load_all(backend, result))
         counts = pb.RangeResponse(more=result.more, count=result.count).SerializeToString()
-        return [counts, *await _keys(backend, convert.KVS_TAG, result.kvs)]
+        return [counts, *await keys(backend, convert.KVS_TAG, result.kvs)]
     if isinstance(result, DeleteResult):
         counts = pb.DeleteRangeResponse(deleted=result.deleted).SerializeToString()
-        return [counts, *await _keys(backend, _PREVIOUS, result.prev_kvs)]
+        return [counts, *await keys(backend, _PREVIOUS, result.prev_kvs)]
     parts = [pb.TxnResponse(succeeded=result.succeeded).SerializeToString()]
     is_first = True
     for nested in result.responses:
-        if isinstance(nested, _Listing) and is_long(nested):
+        if isinstance(nested, _WithKeys) and is_long(nested):
             if not is_first:
                 await long_work.others_first()
             is_first = False
@@ -69,33 +70,39 @@ async def _fields(backend: Backend, result: _Listing) -> list[bytes]:
     return parts
 
 
-async def _keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[bytes]:
+async def keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[bytes]:
+    """A list's fields with this tag. Raises what `Backend.load` raises."""
     parts: list[bytes] = []
-    for piece, coded in _pieces(kvs):
-        if parts:
+    for start in range(0, len(kvs), _PIECE_KEYS):
+        if start:
             await long_work.others_first()
-        parts.append(key_value.fields(tag, piece, await values.load(backend, coded)))
+        stop, done = start + _PIECE_KEYS, 0
+        if isinstance(kvs, Listing):
+            first, done = key_value.first_fields(tag, kvs.part(start, stop), backend.cached)
+            parts.append(first)
+        for place, (piece, coded) in enumerate(_pieces(kvs[start + done : stop])):
+            if place:
+                await long_work.others_first()
+            parts.append(key_value.fields(tag, piece, await values.load(backend, coded)))
     return parts
 
 
 def _pieces(kvs: Sequence[KeyValue]) -> Iterator[tuple[Sequence[KeyValue], list[CodedValue]]]:
     """Parts of a list that take a millisecond or two each, and the coded values in them."""
-    for first in range(0, len(kvs), _PIECE_KEYS):
-        some = kvs[first : first + _PIECE_KEYS]
-        start = size = 0
-        coded: list[CodedValue] = []
-        for place, kv in enumerate(some, 1):
-            value = kv.value
-            if isinstance(value, bytes):
-                size += len(value)
-            else:
-                size += value.length
-                coded.append(value)
-            if size >= _PIECE_BYTES:
-                yield some[start:place], coded
-                start, size, coded = place, 0, []
-        if start < len(some):
-            yield some[start:], coded
+    start = size = 0
+    coded: list[CodedValue] = []
+    for place, kv in enumerate(kvs, 1):
+        value = kv.value
+        if isinstance(value, bytes):
+            size += len(value)
+        else:
+            size += value.length
+            coded.append(value)
+        if size >= _PIECE_BYTES:
+            yield kvs[start:place], coded
+            start, size, coded = place, 0, []
+    if start < len(kvs):
+        yield kvs[start:], coded
 
 
 def _bare_header(revision: int) -> bytes:

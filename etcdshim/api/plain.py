@@ -35,6 +35,7 @@ from racos.mvcc.command import (
     RangeResult,
     TxnResult,
 )
+from racos.mvcc.encoding import decode_record
 from racos.varint import SHORT, last_number, varint
 
 _KEY, _VALUE, _LEASE = 0x0A, 0x12, 0x18  # tags of a put's fields; a get's key has the first
@@ -174,17 +175,18 @@ class PlainCalls:
     def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
         if self._gate.accounts.enabled:
             return [None] * burst.count
-        kvs = self._backend.present(burst.messages)
+        keys = burst.messages
+        records = self._backend.present(keys)
         header = self._headers.now()
         missing = frame(header)
-        found = iter(messages([kv for kv in kvs if kv is not None], self._backend.cached))
+        found = messages(keys, records, self._backend.cached)
         start, around = header + _KVS_TAG, len(header) + len(_KVS_TAG) + len(_ONE_KEY)
         answers: list[Answer | None] = []
-        for kv in kvs:
-            if kv is None:
+        for key, record, message in zip(keys, records, found, strict=True):
+            if record is None:
                 answers.append(missing)
-            elif (message := next(found)) is None:
-                answers.append(self._at_hand(header, kv))
+            elif message is None:
+                answers.append(self._at_hand(header, decode_record(key, record)))
             else:
                 length = SHORT[len(message)]
                 prefix = pack_prefix(around + len(length) + len(message))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from etcdshim.accounts.access import Access
-from etcdshim.api import convert, long_work, values
+from etcdshim.api import convert, long_answers, long_work
 from etcdshim.api.checks import check_range, check_streamed
 from etcdshim.api.header import Headers, check_call
 from etcdshim.backend import Backend
@@ -62,7 +62,7 @@ class RangeStreamService:
             if left:
                 left -= len(part.kvs)
             is_last = not part.more or (wanted.limit > 0 and left == 0)
-            body = convert.keys_of(part, await self._load(part))
+            body = b"".join(await long_answers.keys(self._backend, convert.KVS_TAG, part.kvs))
             if is_last:
                 end = pb.RangeResponse(more=part.more, count=begun.count)
                 body = self._headers.encoded(begun.revision) + body + end.SerializeToString()
@@ -82,9 +82,6 @@ class RangeStreamService:
             result = self._backend.range(command)
         self._access.check(command, stream)  # permissions may have changed since the last part
         return result
-
-    async def _load(self, part: RangeResult) -> convert.Loaded:
-        return await values.load_all(self._backend, part)
 
 
 def _next_size(keys: int, size: int) -> int:

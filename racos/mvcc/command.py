@@ -250,7 +250,7 @@ class RangeResult(NamedTuple):
     """
 
     revision: int  # the store's current revision, never the requested one
-    kvs: tuple[KeyValue, ...]
+    kvs: Sequence[KeyValue]  # of more than a few, mostly a `Listing`
     count: int  # type: ignore[assignment]  # a field, not the tuple's method
     more: bool
     finish: Range | None = None

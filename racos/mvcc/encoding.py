@@ -94,19 +94,9 @@ def encode_record(kv: KeyValue) -> bytes:
     return _RECORD.pack(create, mod, version, lease, CODED) + encode_coded(value)
 
 
-def encode_records(kvs: Sequence[KeyValue]) -> list[bytes]:
-    """As `encode_record`, of many."""
-    return [
-        _RECORD.pack(kv[1], kv[2], kv[3], kv[5], INLINE) + kv[4]
-        if isinstance(kv[4], bytes)
-        else encode_record(kv)
-        for kv in kvs
-    ]
-
-
 def decode_record(key: bytes, data: bytes) -> KeyValue:
     create, mod, version, lease, kind = record_fields(data)
-    value = _decode_coded(data) if kind == CODED else data[RECORD_BYTES:]
+    value = decode_coded(data) if kind == CODED else data[RECORD_BYTES:]
     return _new(KeyValue, (key, create, mod, version, value, lease))
 
 
@@ -127,7 +117,8 @@ def encode_coded(value: CodedValue) -> bytes:
     return _CODED_HEAD.pack(length, digest, round_, lane, index, len(digests)) + b"".join(digests)
 
 
-def _decode_coded(data: bytes) -> CodedValue:
+def decode_coded(data: bytes) -> CodedValue:
+    """The value of a record of that kind."""
     fields = _CODED_HEAD.unpack_from(data, RECORD_BYTES)
     length, digest, round_, lane, index, count = fields
     start = RECORD_BYTES + _CODED_HEAD.size

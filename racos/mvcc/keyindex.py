@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import filterfalse, groupby, islice, repeat
+from itertools import filterfalse, groupby, islice
 from operator import itemgetter
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 from xxhash import xxh3_64_intdigest
 
@@ -44,8 +44,9 @@ from racos.mvcc.encoding import (
     split_past_key,
     version_age,
 )
+from racos.mvcc.listing import Listing
 from racos.mvcc.order import FROM_KEY, Order
-from racos.mvcc.records import CACHE_BYTES, FEW, Records
+from racos.mvcc.records import CACHE_BYTES, Records
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Sums, version_hash
@@ -158,8 +159,6 @@ class KeyIndex:
                 held = 0
                 born.append(key)
             else:
-                if not isinstance(before, bytes):
-                    before = encode_record(before)
                 created, replaced, version, held, was = record_fields(before)
                 if was == CODED:
                     outdated.append(before[CODED_DIGEST])
@@ -202,8 +201,6 @@ class KeyIndex:
         hashes = past_bytes = 0
         for key, revision in zip(keys, revisions, strict=True):
             before = present[key]
-            if not isinstance(before, bytes):
-                before = encode_record(before)
             _, replaced, _, held, was = record_fields(before)
             if was == CODED:
                 self.outdated((before[CODED_DIGEST],))
@@ -231,13 +228,7 @@ class KeyIndex:
     def revisions(self, keys: Sequence[bytes]) -> list[int]:
         """The revisions of the present versions; 0 of keys that are not live."""
         present = self._records.to_write(keys).get
-        versions = [present(key) for key in keys]
-        return [
-            (record_fields(version)[1] if isinstance(version, bytes) else version[2])
-            if version
-            else 0
-            for version in versions
-        ]
+        return [record_fields(record)[1] if record else 0 for record in map(present, keys)]
 
     def replace(
         self, key: bytes, replaced: Callable[[KeyValue], KeyValue | None]
@@ -373,50 +364,48 @@ class KeyIndex:
         pairs = zip(found[1:], found, strict=False)
         return [(kv, before if before.version else None) for kv, before in pairs]
 
-    def slice(self, start: int, stop: int) -> list[KeyValue]:
+    def slice(self, start: int, stop: int) -> Listing:
         """Present versions of the live keys at positions [start, stop)."""
-        return self.fetch(list(self.order.names(start, stop)))
-
-    def fetch(self, names: Sequence[bytes]) -> list[KeyValue]:
-        """Present versions of live keys, named in order, with few other live keys between them."""
-        found = self._records.neighbours(names) if len(names) > FEW else repeat(None, len(names))
-        return [kv or self._live(name) for name, kv in zip(names, found, strict=True)]
+        names = list(self.order.names(start, stop))
+        return Listing(names, self.records(names))
 
     def fetch_at(
         self, names: Sequence[bytes], revision: int, gone: Container[bytes] = ()
-    ) -> list[KeyValue]:
-        """As `fetch`, of keys that were live at `revision`, and as they were then; those known to
-        be `gone` are looked for in the past alone."""
-        live = list(filterfalse(gone.__contains__, names))
-        present = dict(zip(live, self._records.neighbours(live), strict=True))
-        kvs: list[KeyValue] = []
-        for name in names:
-            kv = present.get(name)
-            if kv is None or kv.mod_revision > revision:
-                kv = self.at(name, revision)
-            assert kv is not None, "the key was live then, and nothing since was dropped"
-            kvs.append(kv)
-        return kvs
+    ) -> Listing:
+        """The versions that keys had at `revision`, when they were live; they are named in order,
+        with few other live keys between them. Those known to be `gone` are looked for in the past
+        alone."""
+        live = list(filterfalse(gone.__contains__, names)) if gone else names
+        present = self._records.peek_all(live)
+        if len(live) < len(names):
+            present = list(map(dict(zip(live, present, strict=True)).get, names))
+        records = [
+            record
+            if record and record_fields(record)[1] <= revision
+            else self._record_at(name, revision)
+            for name, record in zip(names, present, strict=True)
+        ]
+        return Listing(names, records)
+
+    def _record_at(self, name: bytes, revision: int) -> bytes:
+        kv = self._past_at(name, revision)
+        assert kv is not None, "nothing since was dropped"
+        assert kv.version, "the key was live then"
+        return encode_record(kv)
 
     def records(self, names: Sequence[bytes], *, apart: bool = False) -> list[bytes]:
         """What the shelf has of live keys, named in order. If they are `apart`, many others may be
         between them."""
-        records = self._records.all_written(names)
-        missing = [LIVE + name for name, each in zip(names, records, strict=True) if each is None]
-        if not missing:
-            return list(filter(None, records))
-        read = self._shelf.many if apart or len(missing) <= FEW else self._shelf.neighbours
-        found = iter(read(missing))
-        present = [each or next(found) for each in records]
-        assert None not in present, "these keys are live"
-        return list(filter(None, present))
+        records = self._records.peek_all(names, apart=apart)
+        assert all(records), "these keys are live"
+        return cast(list[bytes], records)
 
-    def select(self, key: bytes, range_end: bytes) -> list[KeyValue]:
+    def select(self, key: bytes, range_end: bytes) -> Sequence[KeyValue]:
         """Present versions of all live keys of the range, in key order."""
         if not range_end:
             kv = self.get(key)
             return [] if kv is None else [kv]
-        return self.slice(*self.order.span(key, range_end))
+        return self.slice(*self.order.span(key, range_end))[:]
 
     def scan(self, key: bytes, range_end: bytes, revision: int) -> list[KeyValue]:
         """The range as it was at an old `revision`, in key order; O(versions in range)."""
@@ -509,11 +498,6 @@ class KeyIndex:
         self.sums.past += version_hash(tombstone.key, data)
         self._shelf.put(entry, data)
         self.usage.add(tombstone)
-
-    def _live(self, name: bytes) -> KeyValue:
-        kv = self.get(name)
-        assert kv is not None, "the order names live keys only"
-        return kv
 
 
 def _visible(

@@ -6,7 +6,7 @@ written since, the one before. The store drops no version that such a reader may
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
 from typing import Final, TypeVar
 
 from racos.mvcc.command import KeyValue, Range, RangeResult
@@ -47,7 +47,7 @@ def evaluate_in_steps(
 
 def fetch_in_steps(
     index: KeyIndex, request: Range, current: int, at: int, history: History
-) -> Steps[tuple[int, Iterator[list[KeyValue]]]]:
+) -> Steps[tuple[int, Iterator[Sequence[KeyValue]]]]:
     """How many keys the range has, and the versions wanted, in key order: a step's worth each."""
     if at:
         return (yield from _past(index, request, at, history))
@@ -65,7 +65,7 @@ def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
 
 def _past(
     index: KeyIndex, request: Range, at: int, history: History
-) -> Steps[tuple[int, Iterator[list[KeyValue]]]]:
+) -> Steps[tuple[int, Iterator[Sequence[KeyValue]]]]:
     past = yield from rewind(index, history, request, at, KEYS_PER_STEP)
     if past is None:
         kvs = yield from index.scan_in_steps(request.key, request.range_end, at, KEYS_PER_STEP)
@@ -76,7 +76,7 @@ def _past(
 
 def _fetched(
     index: KeyIndex, names: list[bytes], revision: int, gone: Container[bytes] = ()
-) -> Iterator[list[KeyValue]]:
+) -> Iterator[Sequence[KeyValue]]:
     """Each part when it is asked for."""
     return (index.fetch_at(some, revision, gone) for some in _parts(names, 0, len(names)))
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 from racos.mvcc.command import KeyValue, Range, RangeResult, SortOrder, SortTarget
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.listing import Listing
 from racos.mvcc.rewind import rewind
 from racos.mvcc.steps import finish as all_at_once
 
@@ -26,6 +27,7 @@ SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
 }
 
 KEYS_PER_STEP: Final = 512  # a millisecond or less
+_FEW_KEYS: Final = 16  # so many are decoded at once: their readers look at them more than once
 
 
 def evaluate(
@@ -76,7 +78,7 @@ def _evaluate_key(index: KeyIndex, request: Range, current: int, at: int) -> Ran
 
 def _fetch_past(
     index: KeyIndex, request: Range, at: int, history: History | None
-) -> tuple[int, list[KeyValue]]:
+) -> tuple[int, Sequence[KeyValue]]:
     """Count at an old revision, and the versions fetched."""
     if history is not None:
         past = all_at_once(rewind(index, history, request, at, KEYS_PER_STEP))
@@ -104,17 +106,32 @@ def fetch_window(request: Range, first: int, last: int) -> tuple[int, int]:
     return first, last
 
 
-def arrange(request: Range, current: int, count: int, kvs: list[KeyValue]) -> RangeResult:
+def arrange(request: Range, current: int, count: int, fetched: Sequence[KeyValue]) -> RangeResult:
     """Filter, sort and cut what was fetched in key order."""
-    kvs = filtered(request, kvs)
+    if isinstance(fetched, Listing) and len(fetched) > _FEW_KEYS and is_plain(request):
+        listing = fetched.without_values() if request.keys_only else fetched
+        return cut_listing(request, current, count, listing)
+    kvs = filtered(request, fetched)
     if _has_coded_order(request, kvs):
         return RangeResult(current, tuple(kvs), count, False, request)
     return _cut(request, current, count, _sort(request, kvs))
 
 
-def filtered(request: Range, kvs: list[KeyValue]) -> list[KeyValue]:
+def is_plain(request: Range) -> bool:
+    """Whether it wants the versions as they are fetched: all, and in key order."""
+    is_sorted = request.sort_target in SORT_KEYS or request.sort_order == SortOrder.DESCEND
+    return not (is_sorted or _is_filtered(request))
+
+
+def cut_listing(request: Range, current: int, count: int, listing: Listing) -> RangeResult:
+    """The answer to a plain request."""
+    more = 0 < request.limit < len(listing)
+    return RangeResult(current, listing.part(0, request.limit) if more else listing, count, more)
+
+
+def filtered(request: Range, kvs: Sequence[KeyValue]) -> list[KeyValue]:
     """Those that the revision filters keep."""
-    return [kv for kv in kvs if _passes(request, kv)] if _is_filtered(request) else kvs
+    return [kv for kv in kvs if _passes(request, kv)] if _is_filtered(request) else list(kvs[:])
 
 
 def _has_coded_order(request: Range, kvs: Sequence[KeyValue]) -> bool:

@@ -15,10 +15,11 @@ from typing import Final
 
 from sortedcontainers import SortedSet  # type: ignore[import-untyped]
 
-from racos.mvcc.command import KeyValue, Range
-from racos.mvcc.encoding import NamedChange
+from racos.mvcc.command import Range
+from racos.mvcc.encoding import NamedChange, record_fields
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.listing import Listing
 from racos.mvcc.order import FROM_KEY
 from racos.mvcc.steps import Steps
 
@@ -56,23 +57,24 @@ class RewoundRange:
         if self._range_end != FROM_KEY:
             inside = [change for change in inside if change[2] < self._range_end]
         present = self._index.get_all([name for _, _, name in inside])
-        for change, kv in zip(inside, present, strict=True):
-            if kv is not None and kv.create_revision <= self._revision:
+        for change, record in zip(inside, present, strict=True):
+            created = record_fields(record)[0] if record else 0  # 0: it is not live
+            if 0 < created <= self._revision:
                 continue
             name = change[2]
             if name not in self._was_live:
-                self._was_live[name] = self._was_live_before(change, kv)
+                self._was_live[name] = self._was_live_before(change, created)
             was_live = self._was_live[name]
             differing = self.gone if was_live else self._born
-            if was_live == (kv is None):
+            if was_live == (record is None):
                 differing.add(name)
             else:
                 differing.discard(name)
 
-    def _was_live_before(self, first: NamedChange, present: KeyValue | None) -> bool:
+    def _was_live_before(self, first: NamedChange, created: int) -> bool:
         """A key, by the first of its changes that has to be undone."""
         revision, is_delete, name = first
-        if is_delete or (present is not None and present.create_revision == revision):
+        if is_delete or 0 < created == revision:
             return is_delete
         return self._index.at(name, self._revision) is not None
 
@@ -91,7 +93,7 @@ class RewoundRange:
         names.sort()
         return names[len(names) - wanted :] if backwards else names[:wanted]
 
-    def slice(self, start: int, stop: int) -> list[KeyValue]:
+    def slice(self, start: int, stop: int) -> Listing:
         """The versions at these positions; see `names`."""
         return self._index.fetch_at(self.names(start, stop), self._revision, self.gone)
 

@@ -6,14 +6,23 @@ alone, does not bring all values into memory.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Final
 
 from racos.mvcc.command import KeyValue, Range, RangeResult, SortOrder, SortTarget
-from racos.mvcc.ranges import KEYS_PER_STEP, SORT_KEYS, arrange, filtered, without_value
+from racos.mvcc.listing import Listing
+from racos.mvcc.ranges import (
+    KEYS_PER_STEP,
+    SORT_KEYS,
+    arrange,
+    cut_listing,
+    filtered,
+    is_plain,
+    without_value,
+)
 from racos.mvcc.steps import Steps
 
 _KEY: Final = itemgetter(KeyValue._fields.index("key"))
@@ -21,9 +30,11 @@ _RUN_MAX: Final = 4096  # versions that are sorted in one step
 
 
 def arrange_in_steps(
-    request: Range, current: int, count: int, parts: Iterable[list[KeyValue]]
+    request: Range, current: int, count: int, parts: Iterable[Sequence[KeyValue]]
 ) -> Steps[RangeResult]:
     """As `ranges.arrange`, of what is fetched part by part, a step for each."""
+    if is_plain(request):
+        return cut_listing(request, current, count, (yield from _joined(request, parts)))
     selection = _Selection(request, count)
     for part in parts:
         selection.add(part)
@@ -44,6 +55,16 @@ def arrange_in_steps(
     return RangeResult(current, tuple(kvs), count, more)
 
 
+def _joined(request: Range, parts: Iterable[Sequence[KeyValue]]) -> Steps[Listing]:
+    keys: list[bytes] = []
+    records: list[bytes] = []
+    for part in map(Listing.of, parts):
+        keys += part.keys
+        records += (part.without_values() if request.keys_only else part).records
+        yield
+    return Listing(keys, records)
+
+
 class _Selection:
     """Sorted runs of the versions that came in key order; equal ones stay in that order."""
 
@@ -59,8 +80,8 @@ class _Selection:
         self.is_by_value = request.sort_target == SortTarget.VALUE
         self.coded: list[KeyValue] = []  # whose places depend on bytes that are not here
 
-    def add(self, kvs: list[KeyValue]) -> None:
-        kvs = filtered(self._request, kvs)
+    def add(self, part: Sequence[KeyValue]) -> None:
+        kvs = filtered(self._request, part)
         if self.is_by_value:
             self.coded += [kv for kv in kvs if not isinstance(kv.value, bytes)]
             kvs = [kv for kv in kvs if isinstance(kv.value, bytes)]

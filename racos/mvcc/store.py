@@ -26,7 +26,6 @@ from racos.mvcc.command import (
     DeleteRange,
     DeleteResult,
     Event,
-    KeyValue,
     LeaseCommand,
     LeaseEndResult,
     LeaseExpire,
@@ -342,8 +341,8 @@ class Store:
         self._check_readable(wanted)
         return evaluate(self._index, request, self.revision, wanted, self._history)
 
-    def present(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
-        """The present version of each key, None for those that are not live."""
+    def present(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        """The present record of each key, None for those that are not live."""
         return self._index.get_all(keys)
 
     def is_long(self, request: Range) -> bool:

@@ -41,7 +41,6 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Event,
-    KeyValue,
     Put,
     Range,
     RangeResult,
@@ -353,8 +352,8 @@ class Node:
             self._check_readable()
         return self.driver.store.range(request)
 
-    def present(self, keys: Sequence[bytes]) -> list[KeyValue | None]:
-        """As `range`, of each key; None for those that are not there."""
+    def present(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        """As `range`, of each key, but their records; None for those that are not there."""
         if not self.driver.proof.proven:
             self._check_readable()
         return self.driver.store.present(keys)

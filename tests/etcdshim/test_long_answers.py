@@ -9,6 +9,7 @@ import pytest
 from etcdshim.api import convert, long_answers
 from etcdshim.api.header import Headers
 from etcdshim.memory_backend import MemoryBackend
+from etcdshim.pb import rpc_pb2 as pb
 from racos.mvcc.command import (
     DeleteRange,
     DeleteResult,
@@ -19,6 +20,7 @@ from racos.mvcc.command import (
     SortTarget,
     Txn,
 )
+from racos.mvcc.steps import finish
 
 KEYS = 3000
 ALL = Range(b"k", b"l")
@@ -57,3 +59,23 @@ async def test_the_same_message_and_others_go_on_meanwhile(asked):
     assert type(expected).FromString(work.result().SerializeToString()) == expected
     assert turns > KEYS // 512
     assert max(map(len, work.result().parts)) < 1_500_000
+
+
+@pytest.mark.parametrize(
+    "asked",
+    [ALL, ALL._replace(limit=100), ALL._replace(keys_only=True), ALL._replace(revision=KEYS - 5)],
+    ids=["all", "page", "names", "old"],
+)
+async def test_a_list_in_key_order_is_answered_from_its_records(asked, monkeypatch):
+    backend = MemoryBackend(inline_limit=100)
+    for number in range(KEYS):
+        await backend.propose(Put(b"k%04d" % number, bytes(number % 90)))
+    expected = [backend.range(asked._replace(key=b"k%04d" % n, range_end=b"")) for n in range(KEYS)]
+    kvs = [kv._asdict() for result in expected for kv in result.kvs][: asked.limit or None]
+
+    monkeypatch.setattr(
+        "racos.mvcc.listing.decode_records", lambda keys, _: keys and pytest.fail("decoded")
+    )
+    for result in (backend.range(asked), finish(backend.range_in_steps(asked))):
+        parts = await long_answers.keys(backend, convert.KVS_TAG, result.kvs)
+        assert b"".join(parts) == pb.RangeResponse(kvs=kvs).SerializeToString()

@@ -46,8 +46,8 @@ def test_a_rewound_range_is_what_a_scan_finds(seed: int) -> None:
             expected = index.scan(key, range_end, revision)
             assert past.count == len(expected)
             for place in range(past.count + 1):
-                assert past.slice(0, place) == expected[:place]
-                assert past.slice(place, past.count) == expected[place:]
+                assert list(past.slice(0, place)) == expected[:place]
+                assert list(past.slice(place, past.count)) == expected[place:]
 
 
 def test_paging_at_one_revision_while_writes_go_on_misses_and_repeats_nothing() -> None:

@@ -1,0 +1,36 @@
+"""The versions of a list as the shelf has them: most lists become an answer, and nothing else."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from racos.mvcc.command import KeyValue
+from racos.mvcc.encoding import INLINE, KIND_AT, decode_records, encode_record
+from racos.mvcc.lazy import Lazy
+
+__all__ = ["Listing"]
+
+
+class Listing(Lazy[KeyValue]):
+    """Keys and their records. Each look at a version decodes it: who looks twice makes a list."""
+
+    __slots__ = ("keys", "records")
+
+    def __init__(self, keys: Sequence[bytes], records: Sequence[bytes]) -> None:
+        super().__init__(len(keys), lambda part: decode_records(keys[part], records[part]))
+        self.keys = keys
+        self.records = records
+
+    @classmethod
+    def of(cls, kvs: Sequence[KeyValue]) -> Listing:
+        if isinstance(kvs, Listing):
+            return kvs
+        return cls([kv.key for kv in kvs], list(map(encode_record, kvs)))
+
+    def part(self, start: int, stop: int) -> Listing:
+        """As a slice, but nothing is decoded."""
+        return Listing(self.keys[start:stop], self.records[start:stop])
+
+    def without_values(self) -> Listing:
+        kind = bytes([INLINE])
+        return Listing(self.keys, [record[:KIND_AT] + kind for record in self.records])
