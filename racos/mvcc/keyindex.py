@@ -54,6 +54,7 @@ from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
 _NEVER = 1 << 62  # a revision above all
+_HISTORIES_AT_ONCE = 256
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
@@ -421,9 +422,7 @@ class KeyIndex:
         not a present one any more when its turn comes is a past one later."""
         if range_end != FROM_KEY and range_end <= key:
             return []
-        live_end, past_end = after(LIVE), after(PAST)
-        if range_end != FROM_KEY:
-            live_end, past_end = LIVE + range_end, past_bound(range_end)
+        live_end, past_end = _live_end(range_end), _past_end(range_end)
         live: dict[bytes, KeyValue] = {}
         past: dict[bytes, KeyValue] = {}
         for found, start, end in ((live, LIVE + key, live_end), (past, past_bound(key), past_end)):
@@ -451,19 +450,30 @@ class KeyIndex:
     def versions(self, compact_revision: int) -> Iterator[KeyValue]:
         """Every version that is readable at or above `compact_revision`: keys in order, each key's
         versions oldest first, tombstones among them."""
-        for versions in self.histories(b""):
-            yield from _readable(versions, compact_revision)
+        above = b""
+        while some := self.histories(above, _HISTORIES_AT_ONCE):
+            above = some[-1][0].key
+            for versions in some:
+                yield from _readable(versions, compact_revision)
 
-    def histories(self, above: bytes) -> Iterator[list[KeyValue]]:
-        """For each key above that one, in order, all versions that are there, oldest first."""
+    def histories(self, above: bytes, keys_max: int = EVERYTHING) -> list[list[KeyValue]]:
+        """For each of the next keys above that one, all versions that are there, oldest first.
+
+        Neither kind of entry is looked for beyond these keys. There may be none for a long way, and
+        the shelf would pass what was deleted there anew for each call.
+        """
         self.settle()
         start = above + b"\x00"
-        live = self._shelf.scan(LIVE + start, after(LIVE))
-        past = past_entries(self._shelf.scan(past_bound(start), after(PAST)))
+        end = self.order.end_after(start, keys_max)
+        entries = self._shelf.scan(past_bound(start), _past_end(end))
+        past = list(islice(past_entries(entries), keys_max))
+        if len(past) == keys_max:
+            end = past[-1][0] + b"\x00"
+        live = self._shelf.scan(LIVE + start, _live_end(end))
         present = ((entry[1:], [decode_record(entry[1:], data)]) for entry, data in live)
         merged = merge(past, present, key=itemgetter(0))  # of a key, the past comes first
-        for _, groups in groupby(merged, key=itemgetter(0)):
-            yield [kv for _, group in groups for kv in group]
+        by_key = islice(groupby(merged, key=itemgetter(0)), keys_max)
+        return [[kv for _, group in groups for kv in group] for _, groups in by_key]
 
     def _count(self, revision: int) -> None:
         """Number the changes of a revision."""
@@ -498,6 +508,14 @@ class KeyIndex:
         self.sums.past += version_hash(tombstone.key, data)
         self._shelf.put(entry, data)
         self.usage.add(tombstone)
+
+
+def _live_end(range_end: bytes) -> bytes:
+    return after(LIVE) if range_end == FROM_KEY else LIVE + range_end
+
+
+def _past_end(range_end: bytes) -> bytes:
+    return after(PAST) if range_end == FROM_KEY else past_bound(range_end)
 
 
 def _visible(

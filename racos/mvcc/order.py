@@ -108,6 +108,16 @@ class Order:
             return start, len(self._keys)
         return start, max(start, self._keys.bisect_left(range_end))
 
+    def end_after(self, key: bytes, count: int) -> bytes:
+        """The end of the range from this key on that has so many; FROM_KEY if there are fewer."""
+        self._take_in()
+        while (place := self._keys.bisect_left(key) + count - 1) >= len(self._keys):
+            if self.complete:
+                return FROM_KEY
+            self.load(_LOAD_PER_STEP)
+        last: bytes = self._keys[place]
+        return last + b"\x00"
+
     def names(self, start: int, stop: int, backwards: bool = False) -> Iterator[bytes]:
         """Live keys at positions [start, stop), in order or from the end."""
         self._take_in()

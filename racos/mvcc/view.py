@@ -8,7 +8,6 @@ anything, and can be read in small steps.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice
 
 from racos.errors import Corrupt
 from racos.mvcc.command import Event, KeyValue
@@ -62,7 +61,7 @@ class View:
             self._read = 0
         found: list[KeyValue] = []
         keys = 0
-        for versions in islice(self._index.histories(above), keys_max):
+        for versions in self._index.histories(above, keys_max):
             keys += 1
             above = versions[0].key
             for kv in versions:

@@ -6,6 +6,10 @@ is written only once the log's record that it rests on is durable; until then it
 where reads find it. So the index is never ahead of the log, and what a crash takes from it the log
 still has.
 
+A deleted entry leaves a mark until RocksDB merges its files, and an iterator passes all marks up to
+the next entry, however far that is beyond the range asked for. After a compaction of the store
+there may be millions in a row, so iterators are told where to stop.
+
 Every block on disk has a checksum, verified whenever it is read. Damage ends in a ShelfError and a
 file named DAMAGED beside the data, so that the next start does not trust the rest either.
 """
@@ -76,6 +80,8 @@ DAMAGED = "DAMAGED"
 _VALUE_FILES = "blob_garbage_collection_age_cutoff"  # such a part of them may be rewritten
 _READ_AHEAD_BYTES = 64 << 10
 _PASSED_MAX = 8  # to pass so many entries costs about as much as to seek
+_MARKS_MAX = 64  # an iterator without a bound passes so many in a row; then another way is taken
+_TOO_MANY_MARKS = "Too many internal keys skipped"
 _first = itemgetter(0)
 
 _Change: TypeAlias = tuple[bytes, bytes | None]
@@ -107,6 +113,9 @@ class Index:
         self._list_options = ReadOptions()
         self._list_options.fill_cache(False)  # type: ignore[call-arg]  # its stub is wrong
         self._list_options.set_readahead_size(_READ_AHEAD_BYTES)
+        self._list_options.set_max_skippable_internal_keys(_MARKS_MAX)
+        self._back_options = ReadOptions()
+        self._back_options.set_max_skippable_internal_keys(_MARKS_MAX)
         # What the database may not have yet, None for deleted: of the open step, and of committed
         # ones in two halves. All of the older half goes at once, when the last step in it is
         # written; so nobody has to look for each key whether its newest value is.
@@ -137,7 +146,7 @@ class Index:
         self._written_sequence = self._flushed_sequence = 0
         try:
             self._check_owner(member_id, cluster_id)
-            copies = self._entries(self._db.iter(), COPIES, COPIES_END, False)
+            copies = self._entries(self._db.iter(), COPIES, COPIES_END)
             for piece in unfinished(copies):
                 self._db.write(_batch_of(piece), self._write_options)
         except ShelfError:
@@ -168,19 +177,24 @@ class Index:
             return self._newest(keys, _walk(self._iterator(self._list_options), keys))
         except Exception as error:  # as above
             text = str(error)
+        if _TOO_MANY_MARKS in text:
+            return self.many(keys)
         return self._fail(text)  # not inside the handler: see `_entries`
 
     def scan(
         self, start: bytes, end: bytes, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        stored = self._entries(self._iterator(), start, end, reverse)
+        if reverse:
+            stored = self._entries_back(self._iterator(self._back_options), start, end)
+        else:
+            stored = self._entries(self._below(end), start, end)
         for newer in self._ahead_between(start, end, reverse):
             stored = merge(stored, newer, reverse)
         return stored
 
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
         ahead = self._ahead_between(start, end, False)
-        stored = self._keys(self._iterator(), start, end)
+        stored = self._keys(self._below(end), start, end)
         if not ahead:
             return stored
         entries: Iterator[tuple[bytes, bytes]] = ((key, b"") for key in stored)
@@ -386,22 +400,21 @@ class Index:
             raise ShelfClosed
         return self._db.iter(options)
 
+    def _below(self, end: bytes) -> RdictIter:
+        """An iterator that does not look beyond `end`. The library does not copy it: who uses the
+        iterator must hold that very object."""
+        options = ReadOptions()
+        options.set_iterate_upper_bound(end)
+        return self._iterator(options)
+
     def _entries(
-        self, entries: RdictIter, start: bytes, end: bytes, reverse: bool
+        self, entries: RdictIter, start: bytes, end: bytes
     ) -> Iterator[tuple[bytes, bytes]]:
         try:
-            if reverse:
-                entries.seek_for_prev(end)
-                if entries.valid() and entries.key() == end:
-                    entries.prev()
-                while entries.valid() and (key := entries.key()) >= start:
-                    yield key, entries.value()
-                    entries.prev()
-            else:
-                entries.seek(start)
-                while entries.valid() and (key := entries.key()) < end:
-                    yield key, entries.value()
-                    entries.next()
+            entries.seek(start)
+            while entries.valid() and (key := entries.key()) < end:
+                yield key, entries.value()
+                entries.next()
             entries.status()
             return
         except Exception as error:  # as above
@@ -409,6 +422,28 @@ class Index:
         # Not inside the handler: an error that remembers the iterator would keep the files open.
         del entries
         self._fail(text)
+
+    def _entries_back(
+        self, entries: RdictIter, start: bytes, end: bytes
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """The library cannot set a lower bound (in 0.3.29 that call sets the upper one). So the
+        iterator gives up at many marks, and what is left of the range is read from its start."""
+        try:
+            entries.seek_for_prev(end)
+            if entries.valid() and entries.key() == end:
+                entries.prev()
+            while entries.valid() and (key := entries.key()) >= start:
+                yield key, entries.value()
+                end = key
+                entries.prev()
+            entries.status()
+            return
+        except Exception as error:  # as above
+            text = str(error)
+        del entries  # as above
+        if _TOO_MANY_MARKS not in text:
+            self._fail(text)
+        yield from reversed(list(self._entries(self._below(end), start, end)))
 
     def _keys(self, entries: RdictIter, start: bytes, end: bytes) -> Iterator[bytes]:
         try:
@@ -461,7 +496,7 @@ class IndexSnapshot:
         while True:
             if self._frozen is None:
                 raise ValueError("the snapshot is closed")
-            found = self._index._entries(self._frozen, start, end, False)
+            found = self._index._entries(self._frozen, start, end)
             block = list(islice(found, SNAPSHOT_BLOCK))
             yield from block
             if len(block) < SNAPSHOT_BLOCK:

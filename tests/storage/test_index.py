@@ -40,9 +40,12 @@ def contents(shelf: Shelf) -> list[tuple[bytes, bytes]]:
     return list(shelf.scan(b"", KEYS_END))
 
 
+@pytest.mark.parametrize("marks", [1, 3, 64])
 @pytest.mark.parametrize("seed", range(3))
-def test_it_answers_as_the_shelf_in_memory(tmp_path: Path, seed: int) -> None:
-    """Both and their snapshots, with durable steps, flushes and compactions behind them."""
+def test_it_answers_as_the_shelf_in_memory(tmp_path, seed, marks, monkeypatch) -> None:
+    """Both and their snapshots, with durable steps, flushes and compactions behind them; also where
+    iterators give up at the marks of deleted entries."""
+    monkeypatch.setattr(index_module, "_MARKS_MAX", marks)
     index = Index(tmp_path / "index", member_id=1, cluster_id=2, memtable_bytes=64 << 10)
     rng, model = random.Random(seed), MemoryShelf()
     snapshots: list[tuple[Snapshot, Snapshot]] = []
@@ -279,6 +282,10 @@ def listed(index: Index) -> list[tuple[bytes, bytes]]:
     return list(zip(keys, index.neighbours(keys), strict=True))
 
 
+def backwards(index: Index) -> list[tuple[bytes, bytes]]:
+    return list(index.scan(b"", KEYS_END, reverse=True))
+
+
 def read_everything(directory: Path, read=contents) -> int:
     """Read all entries, and check them; ShelfError where something is damaged."""
     index = open_index(directory)
@@ -294,7 +301,7 @@ def read_everything(directory: Path, read=contents) -> int:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("place", [0, 1], ids=["sorted", "large"])
-@pytest.mark.parametrize("read", [contents, listed])
+@pytest.mark.parametrize("read", [contents, listed, backwards])
 def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     tmp_path: Path, place: int, seed: int, read
 ) -> None:
