@@ -5,14 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any, cast
 
 from racos.core.messages import Beat, Pay, Payload, State
-from racos.mvcc.command import Compact, LeaseGrant, Put, Txn
+from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, Put, Txn
 from racos.mvcc.sums import Reading
 from racos.node.driver import LOOK_SECONDS, TICK_SECONDS, TICK_SECONDS_MAX
 from racos.node.integrity.index_check import LATER_ENTRIES, LATER_SECONDS
-from racos.node.log.checkpoint import COMPACT_VERSIONS
+from racos.node.log.checkpoint import COMPACT_VERSIONS, COMPACT_VERSIONS_MAX
 from racos.node.peers.wire import FragmentRequest
 from racos.node.ports import WAKE_SECONDS_MIN
 from racos.node.requests.lease_clock import COVER_SECONDS
@@ -111,6 +112,37 @@ def test_a_busy_node_goes_on_with_work_in_parts() -> None:
     assert store.dropped_revision < store.compact_revision
     be_busy(cluster, cluster.now + 2 * parts * TICK_SECONDS_MAX)
     assert store.dropped_revision == store.compact_revision
+
+
+def test_a_compaction_drops_faster_than_clients_write() -> None:
+    """Else the store grows until its quota, however often it is compacted."""
+    cluster = Cluster(1, 0, 1)
+    store, writes = cluster.driver(0).store, Txn((), tuple(Put(b"%d" % i) for i in range(50)))
+    held = []
+    for _ in range(8):
+        cluster.submit(0, Compact(store.revision))
+        for _ in range(200):  # 50,000 versions a second
+            cluster.submit(0, writes)
+            be_busy(cluster, cluster.now + 0.0005)
+        held.append(store.usage.versions)
+    assert store.revision > 1500
+    assert max(held) < 3 * 200 * 50, held
+
+
+def test_what_a_large_deletion_adds_does_not_make_a_part_of_a_compaction_long() -> None:
+    cluster = Cluster(1, 0, 1)
+    store, keys = cluster.driver(0).store, 2 * COMPACT_VERSIONS_MAX
+    for first in range(0, keys, 1024):
+        cluster.do(0, Txn((), tuple(Put(b"%d" % i) for i in range(first, first + 1024))))
+    revision = store.revision + 2
+    for command in (DeleteRange(b"0", b"a"), Put(b"z"), Compact(revision)):
+        cluster.submit(0, command)
+    held = []
+    while store.dropped_revision < revision and len(held) < 5000:
+        be_busy(cluster, cluster.now + 0.0005)
+        held.append(store.usage.versions)
+    assert held[-1] == 1
+    assert max(before - now for before, now in pairwise(held)) <= COMPACT_VERSIONS_MAX
 
 
 def test_a_sign_of_life_is_worth_no_turn_and_a_batch_is() -> None:

@@ -22,7 +22,8 @@ APPLIED: Final = b"a"  # key of the applied position
 CONFIGS: Final = b"c"  # key of the configuration epochs
 PROVEN: Final = b"p"  # is there if the state was once proven here (racos.node.integrity.comparison)
 
-COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms
+COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside writes
+COMPACT_VERSIONS_MAX = 8192
 LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
@@ -95,6 +96,7 @@ class Checkpoint:
         "_log",
         "_shelf",
         "_store",
+        "_versions",
         "found",
         "noted",
         "position",
@@ -111,6 +113,7 @@ class Checkpoint:
         self._flushes = flushes
         self._shelf = common.shelf
         self._store = store
+        self._versions = store.usage.versions  # after the last part of a compaction, or its turn
         self._log = common.log
         self._keeper = keeper
         self._flushed_at = now
@@ -161,9 +164,8 @@ class Checkpoint:
         ShelfError if the disk fails."""
         shelf, store = self._shelf, self._store
         store.load_some(LOAD_KEYS)
-        if is_closed and not store.compact_some(COMPACT_VERSIONS):
-            self._keeper.dropped()
-            store.commit(self._log.last_sequence)
+        if is_closed:
+            self._compact()
         shelf.durable(self._log.durable_sequence)
         if shelf.flushing or not shelf.unflushed_bytes:
             return
@@ -176,3 +178,13 @@ class Checkpoint:
             self._flushed_at = now
             self._flushed_log = written
             shelf.flush()
+
+    def _compact(self) -> None:
+        """A part. It looks at two more versions for each one written since the part before: at a
+        fixed pace it would never catch up with clients that write faster."""
+        store = self._store
+        written = store.usage.versions - self._versions
+        if not store.compact_some(min(COMPACT_VERSIONS + 2 * written, COMPACT_VERSIONS_MAX)):
+            self._keeper.dropped()
+            store.commit(self._log.last_sequence)
+        self._versions = store.usage.versions
