@@ -111,9 +111,7 @@ class Snapshot:
 
     async def _sort(self) -> None:
         """Name all versions in the order of the file."""
-        above: bytes | None = b""
-        while above is not None:
-            versions, above = self._view.versions(above, _STEP)
+        for versions in self._view.steps(_STEP):
             for kv in versions:
                 if self._leave_out(kv):
                     continue

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import filterfalse, groupby, islice
+from itertools import chain, filterfalse, groupby, islice
 from operator import itemgetter
 from typing import TypeAlias, cast
 
@@ -36,7 +36,6 @@ from racos.mvcc.encoding import (
     encode_record,
     key_of_past,
     past_bound,
-    past_entries,
     past_key,
     past_of,
     record_fields,
@@ -54,7 +53,8 @@ from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
 _NEVER = 1 << 62  # a revision above all
-_HISTORIES_AT_ONCE = 256
+_VERSIONS_AT_ONCE = 256
+_KEY = itemgetter(0)
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
@@ -367,7 +367,10 @@ class KeyIndex:
 
     def slice(self, start: int, stop: int) -> Listing:
         """Present versions of the live keys at positions [start, stop)."""
-        names = list(self.order.names(start, stop))
+        return self.fetch(list(self.order.names(start, stop)))
+
+    def fetch(self, names: Sequence[bytes]) -> Listing:
+        """Present versions of live keys, named in order, with few other live keys between them."""
         return Listing(names, self.records(names))
 
     def fetch_at(
@@ -450,30 +453,39 @@ class KeyIndex:
     def versions(self, compact_revision: int) -> Iterator[KeyValue]:
         """Every version that is readable at or above `compact_revision`: keys in order, each key's
         versions oldest first, tombstones among them."""
-        above = b""
-        while some := self.histories(above, _HISTORIES_AT_ONCE):
-            above = some[-1][0].key
-            for versions in some:
-                yield from _readable(versions, compact_revision)
+        for versions in self.histories(b""):
+            yield from _readable(versions, compact_revision)
 
-    def histories(self, above: bytes, keys_max: int = EVERYTHING) -> list[list[KeyValue]]:
-        """For each of the next keys above that one, all versions that are there, oldest first.
+    def histories(self, above: bytes) -> Iterator[list[KeyValue]]:
+        """For each key above that one, in order, all versions that are there, oldest first."""
+        versions = chain.from_iterable(self.stored(above, _VERSIONS_AT_ONCE))
+        return (list(group) for _, group in groupby(versions, key=_KEY))
 
-        Neither kind of entry is looked for beyond these keys. There may be none for a long way, and
-        the shelf would pass what was deleted there anew for each call.
+    def stored(self, above: bytes, count: int) -> Iterator[list[KeyValue]]:
+        """The versions of `histories`, so many at a time. Writes may go on in between: of those
+        that were there at the beginning none is missed, or comes twice.
+
+        Neither kind of entry is looked for beyond the keys of a part. There may be none for a long
+        way, and the shelf would pass what was deleted there anew for each part.
         """
-        self.settle()
         start = above + b"\x00"
-        end = self.order.end_after(start, keys_max)
-        entries = self._shelf.scan(past_bound(start), _past_end(end))
-        past = list(islice(past_entries(entries), keys_max))
-        if len(past) == keys_max:
-            end = past[-1][0] + b"\x00"
-        live = self._shelf.scan(LIVE + start, _live_end(end))
-        present = ((entry[1:], [decode_record(entry[1:], data)]) for entry, data in live)
-        merged = merge(past, present, key=itemgetter(0))  # of a key, the past comes first
-        by_key = islice(groupby(merged, key=itemgetter(0)), keys_max)
-        return [[kv for _, group in groups for kv in group] for _, groups in by_key]
+        cursor = past_bound(start)
+        while True:
+            self.settle()
+            end = self.order.end_after(start, count)
+            past = islice(self._shelf.scan(cursor, _past_end(end)), count)
+            found = [(key_of_past(split_past_key(entry)[0]), entry, data) for entry, data in past]
+            if len(found) == count:
+                end = found[-1][0] + b"\x00"
+            live = self._shelf.scan(LIVE + start, _live_end(end))
+            found += [(entry[1:], b"", data) for entry, data in live]
+            found.sort(key=_KEY)  # of a key, the past stays first
+            yield [decode_record(key, data) for key, _, data in found[:count]]
+            if len(found) < count:
+                return
+            key, entry, _ = found[count - 1]
+            start = key if entry else key + b"\x00"
+            cursor = entry + b"\x00" if entry else past_bound(start)
 
     def _count(self, revision: int) -> None:
         """Number the changes of a revision."""

@@ -8,6 +8,8 @@ anything, and can be read in small steps.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby, islice
+from operator import attrgetter
 
 from racos.errors import Corrupt
 from racos.mvcc.command import Event, KeyValue
@@ -49,33 +51,36 @@ class View:
         self._history = history
         self._closed: Callable[[], None] | None = closed
         self._sum = index.sums.live + index.sums.past  # of all versions, those to be dropped too
-        self._read = 0  # of the versions read since the first key
+        self._read = 0  # of those that `versions` has read since the first key
+
+    def steps(self, count: int) -> Iterator[list[KeyValue]]:
+        """All versions in key order, each key's oldest first; a step looks at so many, however many
+        one key has. Raises Corrupt at the end if what was read is not what was written."""
+        read, held = 0, list[KeyValue]()
+        for some in self._index.stored(b"", count):
+            read += self._hashes(some)
+            by_key = [list(group) for _, group in groupby(held + some, key=attrgetter("key"))]
+            # Whether the last one is kept may depend on the next; then those before it are not.
+            is_open = bool(by_key) and by_key[-1][-1].mod_revision < self.compact_revision
+            held = by_key.pop()[-1:] if is_open else []
+            yield self._kept(by_key)
+        self._check(read)
+        yield self._kept([held])
 
     def versions(self, above: bytes, keys_max: int) -> tuple[list[KeyValue], bytes | None]:
-        """The versions of the next keys above that one, in key order, each key's oldest first.
+        """As a step, but with all versions of the next keys above that one.
 
-        Also the last of those keys, to go on from; None when there are no more. Raises Corrupt then
-        if all that was read on the way is not what was written.
+        Also the last of those keys, to go on from; None when there are no more.
         """
-        if not above:
-            self._read = 0
-        found: list[KeyValue] = []
-        keys = 0
-        for versions in self._index.histories(above, keys_max):
-            keys += 1
-            above = versions[0].key
-            for kv in versions:
-                if kv.mod_revision <= self.revision:
-                    self._read += version_hash(kv.key, encode_record(kv))
-            found += kept(versions, self.revision, self.compact_revision)
-        if keys == keys_max:
-            return found, above
-        if not same_sum(self._read, self._sum):
-            raise Corrupt(f"the state at revision {self.revision} is not what was written")
-        return found, None
+        by_key = list(islice(self._index.histories(above), keys_max))
+        self._read = (self._read if above else 0) + sum(map(self._hashes, by_key))
+        if len(by_key) == keys_max:
+            return self._kept(by_key), by_key[-1][0].key
+        self._check(self._read)
+        return self._kept(by_key), None
 
     def version(self, key: bytes, revision: int) -> KeyValue:
-        """The version of the key that this revision wrote, which `versions` has named."""
+        """The version of the key that this revision wrote, which a step has named."""
         kv = self._index.peek(key)
         if kv is None or kv.mod_revision != revision:
             kv = self._index.at(key, revision)
@@ -97,6 +102,17 @@ class View:
         if self._closed is not None:
             closed, self._closed = self._closed, None
             closed()
+
+    def _kept(self, by_key: Iterable[Sequence[KeyValue]]) -> list[KeyValue]:
+        return [kv for each in by_key for kv in kept(each, self.revision, self.compact_revision)]
+
+    def _hashes(self, versions: Iterable[KeyValue]) -> int:
+        seen = [kv for kv in versions if kv.mod_revision <= self.revision]
+        return sum([version_hash(kv.key, encode_record(kv)) for kv in seen])
+
+    def _check(self, read: int) -> None:
+        if not same_sum(read, self._sum):
+            raise Corrupt(f"the state at revision {self.revision} is not what was written")
 
 
 def kept(versions: Iterable[KeyValue], revision: int, compact_revision: int) -> Iterator[KeyValue]:

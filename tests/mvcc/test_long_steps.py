@@ -23,6 +23,7 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.mvcc.errors import Compacted
+from racos.mvcc.fingerprint import Fingerprint
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
@@ -215,6 +216,19 @@ def test_a_backup_of_a_large_revision():
     store.commit()
     _, lines = counted(backup(store).__await__())
     assert lines < 10 * KEYS, "for the names of its changes"
+
+
+@pytest.mark.parametrize("compacted", [False, True], ids=["kept", "to be dropped"])
+def test_a_backup_and_a_hash_of_one_key_with_many_versions(compacted):
+    store = Store()
+    put(store, [b"leader"] * KEYS)
+    if compacted:
+        store.apply(Compact(store.revision))
+    _, lines = counted(backup(store).__await__())
+    assert lines < 2 * LINES_MAX
+    fingerprint = Fingerprint(store.view(), store.revision)
+    _, lines = counted(iter(lambda: fingerprint.step(256), True))
+    assert lines < LINES_MAX
 
 
 def test_a_list_ends_though_more_is_written_between_its_steps_than_one_undoes():

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+import random
+
 import pytest
 
 from racos.errors import Corrupt
@@ -22,8 +25,11 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.mvcc.encoding import LIVE, encode_record
-from racos.mvcc.errors import ClusterCorrupt, SpaceExceeded
+from racos.mvcc.errors import ClusterCorrupt, SpaceExceeded, StoreError
+from racos.mvcc.fingerprint import Fingerprint
 from racos.mvcc.store import Store
+from tests.mvcc.calls import Calls
+from tests.mvcc.coded import load
 
 
 def settle(store: Store) -> None:
@@ -76,6 +82,45 @@ def test_a_view_shows_nothing_newer() -> None:
     assert view.versions(above, 9) == ([], None)
     assert view.version(b"a", 2).value == b"1"
     view.close()
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_steps_of_any_size_show_the_same_whatever_is_written_between_them(seed: int) -> None:
+    rng, store = random.Random(seed), Store()
+    calls = Calls(rng)
+
+    def write(count: int) -> None:
+        for _ in range(count):
+            command = calls.next(store.revision)
+            if not isinstance(command, Range):
+                with contextlib.suppress(StoreError):
+                    store.apply(command, load(store.values_needed(command)))
+
+    write(150)
+    view = store.view()
+    expected = view.versions(b"", 99)[0]
+    at = rng.randint(view.first, view.revision)
+    fingerprint = Fingerprint(view, at)
+    while not fingerprint.step(999):
+        pass
+    for count in (1, 2, 3, 7):
+        found, stepwise = [], Fingerprint(view, at)
+        for versions in view.steps(count):
+            found += versions
+            write(rng.randrange(2))
+        assert found == expected
+        while not stepwise.step(count):
+            write(rng.randrange(2))
+        assert stepwise.value == fingerprint.value
+
+
+def test_steps_say_at_their_end_if_that_was_not_what_was_written() -> None:
+    store = Store()
+    for name in (b"a", b"b", b"b", b"c"):
+        store.apply(Put(name, b"1"))
+    store.shelf.put(LIVE + b"a", encode_record(KeyValue(b"a", 2, 2, 1, b"3", 0)))
+    with pytest.raises(Corrupt, match="the state at revision 5 is not what was written"):
+        list(store.view().steps(2))
 
 
 PUT = Txn(success=(Txn(failure=(Put(b"k"),)),))

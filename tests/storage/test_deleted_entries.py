@@ -102,9 +102,5 @@ def test_who_reads_everything_in_steps_passes_each_about_once(counted, before, r
     before(counted)
     view = (Store(counted.index) if restarted else counted.store).view()
     counted.passed()
-    above, keys = b"", set()
-    while above is not None:
-        versions, above = view.versions(above, 50)
-        keys.update(kv.key for kv in versions)
-    assert keys >= set(NAMES)
+    assert {kv.key for versions in view.steps(50) for kv in versions} >= set(NAMES)
     assert counted.passed() < 6 * KEYS
