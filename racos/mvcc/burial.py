@@ -6,9 +6,11 @@ steps (`KeyIndex.settle`), while later writes are applied; none of them writes t
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 from itertools import repeat
 from operator import add
+from typing import NamedTuple
 
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import (
@@ -24,24 +26,26 @@ from racos.mvcc.encoding import (
 from racos.mvcc.sums import hash_all
 
 
+class Part(NamedTuple):
+    """What is to be written for some of the keys."""
+
+    keys: int
+    entries: dict[bytes, bytes]
+    digests: list[bytes]  # of the coded values that the keys had
+    # Hashes, added up: of these versions, which were live, and of all that is past now.
+    live: int
+    past: int
+    size_bytes: int  # of these versions
+
+
 class Burial:
     """Of keys with these last records, deleted by `revision`, the first as its change `number`.
 
-    `step` until nothing is `left`, then `entries` are the shelf's.
+    Each `step` works out a part, which may be before the deletion. Afterwards the shelf is given
+    the `parts`, and they are worked out until nothing is `left`.
     """
 
-    __slots__ = (
-        "_done",
-        "_names",
-        "_number",
-        "_records",
-        "_revision",
-        "digests",
-        "entries",
-        "live",
-        "past",
-        "size_bytes",
-    )
+    __slots__ = ("_done", "_names", "_number", "_records", "_revision", "parts")
 
     def __init__(
         self, names: Sequence[bytes], records: Sequence[bytes], revision: int, number: int
@@ -51,11 +55,7 @@ class Burial:
         self._revision = revision
         self._number = number
         self._done = 0
-        self.entries: dict[bytes, bytes | None] = {}
-        self.digests: list[bytes] = []  # of the coded values that the keys had
-        # Hashes, added up: of these versions, which were live, and of all that is past now.
-        self.live = self.past = 0
-        self.size_bytes = 0  # of these versions
+        self.parts: deque[Part] = deque()
 
     @property
     def left(self) -> int:
@@ -76,11 +76,10 @@ class Burial:
         ]
         graves = map(version_age, repeat(revision), range(2 * number + 1, 1 << 62, 2))
         grave = encode_record(KeyValue(b"", 0, revision, 0, b"", 0))
-        self.entries.update(zip(map(add, pasts, own), records, strict=True))
-        self.entries.update(zip(map(add, pasts, graves), repeat(grave), strict=False))
-        self.digests += [each[CODED_DIGEST] for each in records if each[KIND_AT] == CODED]
+        entries = dict(zip(map(add, pasts, own), records, strict=True))
+        entries.update(zip(map(add, pasts, graves), repeat(grave), strict=False))
+        digests = [each[CODED_DIGEST] for each in records if each[KIND_AT] == CODED]
         live = hash_all(names, records)
-        self.live += live
-        self.past += live + hash_all(names, repeat(grave))
-        self.size_bytes += sum(map(len, records))
+        past = live + hash_all(names, repeat(grave))
+        self.parts.append(Part(len(names), entries, digests, live, past, sum(map(len, records))))
         return len(names)

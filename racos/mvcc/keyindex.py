@@ -19,7 +19,7 @@ from typing import TypeAlias, cast
 
 from xxhash import xxh3_64_intdigest
 
-from racos.mvcc.burial import Burial
+from racos.mvcc.burial import Burial, Part
 from racos.mvcc.changes import Written
 from racos.mvcc.command import CodedValue, Event, KeyValue, Puts
 from racos.mvcc.encoding import (
@@ -294,29 +294,34 @@ class KeyIndex:
         self.usage.versions += len(names)  # tombstones
         self.usage.inline_bytes += sum(map(len, names))
         self.order.remove_many(names)
-        if burial.left:
-            self._burials.append(burial)
-            self.owed += burial.left
-        else:
-            self._write(burial)
+        self._burials.append(burial)
+        self.owed += len(names)
+
+    @property
+    def unworked(self) -> int:
+        """Of the keys that are owed, those whose entries are not even made."""
+        return sum(burial.left for burial in self._burials)
 
     def settle(self, keys_max: int = EVERYTHING) -> None:
-        """Work off what is owed, for so many keys at most; everything before the past is read."""
+        """Work off what is owed, for about so many keys; everything before the past is read."""
         while self.owed and keys_max > 0:
             burial = self._burials[0]
-            done = burial.step(keys_max)
-            self.owed -= done
-            keys_max -= done
-            if not burial.left:
-                self._write(self._burials.popleft())
+            if not burial.parts:
+                burial.step(keys_max)
+            part = burial.parts.popleft()
+            self._write(part)
+            self.owed -= part.keys
+            keys_max -= part.keys
+            if not (burial.left or burial.parts):
+                self._burials.popleft()
 
-    def _write(self, burial: Burial) -> None:
-        self._shelf.put_many(burial.entries)
-        self._records.written_bytes += burial.size_bytes
-        self.sums.live -= burial.live
-        self.sums.past += burial.past
-        if burial.digests:
-            self.outdated(burial.digests)
+    def _write(self, part: Part) -> None:
+        self._shelf.put_many(part.entries)
+        self._records.written_bytes += part.size_bytes
+        self.sums.live -= part.live
+        self.sums.past += part.past
+        if part.digests:
+            self.outdated(part.digests)
 
     def number_at(self, revision: int) -> int:
         """Of the next change, if it belongs to `revision`."""

@@ -23,7 +23,8 @@ from racos.mvcc.sums import hash_all
 __all__ = ["KEYS_PER_STEP", "Removal"]
 
 KEYS_PER_STEP: Final = 1024  # about a millisecond
-# Who reads the past before it is complete completes it at once: no more keys than this are missing.
+# Who reads the past before it is complete completes it at once: no more keys than this are to be
+# worked out then.
 OWED_MAX: Final = 16384
 _SORTED_PER_STEP: Final = 4096
 
@@ -123,7 +124,7 @@ class Removal:
             some = names[start : start + KEYS_PER_STEP]
             self._take(some, fetch(some))
             yield len(some)
-        while self._burial.left > OWED_MAX - self._index.owed:
+        while self._burial.left > max(OWED_MAX - self._index.unworked, 0):
             yield self._burial.step(KEYS_PER_STEP)
         self.is_worked_out = True
         yield 0

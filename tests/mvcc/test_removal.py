@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import random
+from itertools import pairwise
 
 import pytest
 
 from racos.mvcc import removal
 from racos.mvcc import store as store_module
+from racos.mvcc.burial import Burial
 from racos.mvcc.command import (
     Command,
     DeleteRange,
@@ -146,13 +148,27 @@ def test_no_more_is_left_for_later_than_a_reader_may_wait_for(
     store = Store()
     for number in range(5000):
         store.apply(Put(b"%04d" % number))
-    done = 0
     for end in (b"2", b"4", b"5"):
         store.apply(DeleteRange(b"0", end))
+    done, step = [], Burial.step
+    monkeypatch.setattr(Burial, "step", lambda *given: done.append(step(*given)))
+    store.settle()
+    assert 0 < sum(done) <= 2000
+
+
+def test_the_shelf_is_given_what_is_left_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also what was worked out before the deletion."""
+    monkeypatch.setattr(removal, "OWED_MAX", 100)
+    store = Store()
+    for number in range(5000):
+        store.apply(Put(b"%04d" % number))
+    store.apply(DeleteRange(b"0", b"9"))
+    entries = [0]
     while store.owes:
-        store.settle(100)
-        done += 100
-    assert 0 < done <= 2000
+        store.settle(removal.KEYS_PER_STEP)
+        entries.append(len(list(store.shelf.keys(b"v", b"w"))))
+    assert entries[-1] == 2 * 5000
+    assert max(now - before for before, now in pairwise(entries)) <= 2 * removal.KEYS_PER_STEP
 
 
 @pytest.mark.parametrize("command", [DeleteRange(b"0", b"\0"), LeaseRevoke(3)])
