@@ -117,16 +117,16 @@ def test_a_busy_node_goes_on_with_work_in_parts() -> None:
 def test_a_compaction_drops_faster_than_clients_write() -> None:
     """Else the store grows until its quota, however often it is compacted."""
     cluster = Cluster(1, 0, 1)
-    store, writes = cluster.driver(0).store, Txn((), tuple(Put(b"%d" % i) for i in range(50)))
+    store, writes = cluster.driver(0).store, Txn((), tuple(Put(b"%d" % i) for i in range(100)))
     held = []
     for _ in range(8):
         cluster.submit(0, Compact(store.revision))
-        for _ in range(200):  # 50,000 versions a second
+        for _ in range(100):  # 100,000 versions a second
             cluster.submit(0, writes)
             be_busy(cluster, cluster.now + 0.0005)
         held.append(store.usage.versions)
-    assert store.revision > 1500
-    assert max(held) < 3 * 200 * 50, held
+    assert store.revision > 750
+    assert max(held) < 3 * 100 * 100, held
 
 
 def test_what_a_large_deletion_adds_does_not_make_a_part_of_a_compaction_long() -> None:

@@ -22,7 +22,9 @@ APPLIED: Final = b"a"  # key of the applied position
 CONFIGS: Final = b"c"  # key of the configuration epochs
 PROVEN: Final = b"p"  # is there if the state was once proven here (racos.node.integrity.comparison)
 
-COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside writes
+# Looked at in one tick, in about 5 ms; more beside writes. At a much slower pace than etcd's, the
+# 5 s of `etcdctl compact --physical` would not do where they do there.
+COMPACT_VERSIONS = 1000
 COMPACT_VERSIONS_MAX = 8192
 LOAD_KEYS = 2000  # in one tick, after a start
 
