@@ -45,6 +45,7 @@ from racos.mvcc.encoding import (
 )
 from racos.mvcc.listing import Listing
 from racos.mvcc.order import FROM_KEY, Order
+from racos.mvcc.pace import Pace
 from racos.mvcc.records import CACHE_BYTES, Records
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.steps import Steps, finish
@@ -433,11 +434,13 @@ class KeyIndex:
         live_end, past_end = _live_end(range_end), _past_end(range_end)
         live: dict[bytes, KeyValue] = {}
         past: dict[bytes, KeyValue] = {}
+        pace = Pace(self.usage)
         for found, start, end in ((live, LIVE + key, live_end), (past, past_bound(key), past_end)):
             cursor: bytes | None = start
             while cursor is not None:
                 self.settle()
-                some = list(islice(self._shelf.scan(cursor, end), entries_max))
+                count = pace.step(entries_max)
+                some = list(islice(self._shelf.scan(cursor, end), count))
                 for entry, data in some:
                     name = entry[1:]
                     if found is past:
@@ -445,7 +448,7 @@ class KeyIndex:
                     kv = decode_record(name, data)
                     if kv.mod_revision <= revision:
                         found[name] = kv
-                cursor = some[-1][0] + b"\x00" if len(some) == entries_max else None
+                cursor = some[-1][0] + b"\x00" if len(some) == count else None
                 if cursor is not None and found is past:
                     # All of a key in one step: compaction may drop the rest of it before the next.
                     cursor = past_key(name, _NEVER, 0)
@@ -466,17 +469,18 @@ class KeyIndex:
         versions = chain.from_iterable(self.stored(above, _VERSIONS_AT_ONCE))
         return (list(group) for _, group in groupby(versions, key=_KEY))
 
-    def stored(self, above: bytes, count: int) -> Iterator[list[KeyValue]]:
-        """The versions of `histories`, so many at a time. Writes may go on in between: of those
-        that were there at the beginning none is missed, or comes twice.
+    def stored(self, above: bytes, least: int) -> Iterator[list[KeyValue]]:
+        """The versions of `histories`, so many at a time. Writes may go on in between: then
+        the parts are larger, and of what was there at the beginning nothing is missed or doubled.
 
         Neither kind of entry is looked for beyond the keys of a part. There may be none for a long
         way, and the shelf would pass what was deleted there anew for each part.
         """
         start = above + b"\x00"
-        cursor = past_bound(start)
+        cursor, pace = past_bound(start), Pace(self.usage)
         while True:
             self.settle()
+            count = pace.step(least)
             end = self.order.end_after(start, count)
             past = islice(self._shelf.scan(cursor, _past_end(end)), count)
             found = [(key_of_past(split_past_key(entry)[0]), entry, data) for entry, data in past]

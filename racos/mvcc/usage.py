@@ -8,12 +8,18 @@ from racos.mvcc.command import KeyValue
 class Usage:
     """Bytes of keys and values as clients gave them."""
 
-    __slots__ = ("coded_bytes", "inline_bytes", "versions")
+    __slots__ = ("_dropped", "coded_bytes", "inline_bytes", "versions")
 
     def __init__(self, versions: int = 0, inline_bytes: int = 0, coded_bytes: int = 0) -> None:
         self.versions = versions
         self.inline_bytes = inline_bytes  # of keys, and of values that are not coded
         self.coded_bytes = coded_bytes  # of values that are, each whole
+        self._dropped = 0
+
+    @property
+    def added(self) -> int:
+        """Grows by one with each version, and never falls."""
+        return self.versions + self._dropped
 
     def add(self, kv: KeyValue) -> None:
         value = kv.value
@@ -27,6 +33,7 @@ class Usage:
     def drop(self, kv: KeyValue) -> None:
         value = kv.value
         self.versions -= 1
+        self._dropped += 1
         self.inline_bytes -= len(kv.key)
         if isinstance(value, bytes):
             self.inline_bytes -= len(value)

@@ -231,6 +231,18 @@ def test_a_backup_and_a_hash_of_one_key_with_many_versions(compacted):
     assert lines < LINES_MAX
 
 
+@pytest.mark.parametrize("pattern", [b"pods/leader%.0a", b"pods/new/%06d"], ids=["one", "new"])
+@pytest.mark.parametrize("reader", ["view", "old list"])
+def test_who_reads_all_versions_ends_though_more_are_written_than_a_step_has(reader, pattern):
+    store = Store()
+    put(store, names(10) * 300 + names(1000, b"pods/a/%04d"))
+    request, view = ALL._replace(revision=5), store.view()
+    steps = view.steps(256) if reader == "view" else store.range_in_steps(request)
+    for step, _ in enumerate(steps):
+        assert step < 40
+        put(store, [pattern % (1000 * step + number) for number in range(1000)])
+
+
 def test_a_list_ends_though_more_is_written_between_its_steps_than_one_undoes():
     store = Store()
     put(store, names(1000))

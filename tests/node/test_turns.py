@@ -10,10 +10,11 @@ from typing import Any, cast
 
 from racos.core.messages import Beat, Pay, Payload, State
 from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, Put, Txn
+from racos.mvcc.pace import STEP_MAX
 from racos.mvcc.sums import Reading
 from racos.node.driver import LOOK_SECONDS, TICK_SECONDS, TICK_SECONDS_MAX
 from racos.node.integrity.index_check import LATER_ENTRIES, LATER_SECONDS
-from racos.node.log.checkpoint import COMPACT_VERSIONS, COMPACT_VERSIONS_MAX
+from racos.node.log.checkpoint import COMPACT_VERSIONS
 from racos.node.peers.wire import FragmentRequest
 from racos.node.ports import WAKE_SECONDS_MIN
 from racos.node.requests.lease_clock import COVER_SECONDS
@@ -131,7 +132,7 @@ def test_a_compaction_drops_faster_than_clients_write() -> None:
 
 def test_what_a_large_deletion_adds_does_not_make_a_part_of_a_compaction_long() -> None:
     cluster = Cluster(1, 0, 1)
-    store, keys = cluster.driver(0).store, 2 * COMPACT_VERSIONS_MAX
+    store, keys = cluster.driver(0).store, 2 * STEP_MAX
     for first in range(0, keys, 1024):
         cluster.do(0, Txn((), tuple(Put(b"%d" % i) for i in range(first, first + 1024))))
     revision = store.revision + 2
@@ -142,7 +143,7 @@ def test_what_a_large_deletion_adds_does_not_make_a_part_of_a_compaction_long() 
         be_busy(cluster, cluster.now + 0.0005)
         held.append(store.usage.versions)
     assert held[-1] == 1
-    assert max(before - now for before, now in pairwise(held)) <= COMPACT_VERSIONS_MAX
+    assert max(before - now for before, now in pairwise(held)) <= STEP_MAX
 
 
 def test_a_sign_of_life_is_worth_no_turn_and_a_batch_is() -> None:

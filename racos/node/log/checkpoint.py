@@ -13,6 +13,7 @@ from struct import Struct
 from typing import Final, NamedTuple, Protocol
 
 from racos.core.config import Config
+from racos.mvcc.pace import Pace
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
 from racos.node.common import Common
@@ -25,7 +26,6 @@ PROVEN: Final = b"p"  # is there if the state was once proven here (racos.node.i
 # Looked at in one tick, in about 5 ms; more beside writes. At a much slower pace than etcd's, the
 # 5 s of `etcdctl compact --physical` would not do where they do there.
 COMPACT_VERSIONS = 1000
-COMPACT_VERSIONS_MAX = 8192
 LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
@@ -96,9 +96,9 @@ class Checkpoint:
         "_flushes",
         "_keeper",
         "_log",
+        "_pace",
         "_shelf",
         "_store",
-        "_versions",
         "found",
         "noted",
         "position",
@@ -115,7 +115,7 @@ class Checkpoint:
         self._flushes = flushes
         self._shelf = common.shelf
         self._store = store
-        self._versions = store.usage.versions  # after the last part of a compaction, or its turn
+        self._pace = Pace(store.usage)  # of compactions
         self._log = common.log
         self._keeper = keeper
         self._flushed_at = now
@@ -166,8 +166,9 @@ class Checkpoint:
         ShelfError if the disk fails."""
         shelf, store = self._shelf, self._store
         store.load_some(LOAD_KEYS)
-        if is_closed:
-            self._compact()
+        if is_closed and not store.compact_some(self._pace.step(COMPACT_VERSIONS)):
+            self._keeper.dropped()
+            store.commit(self._log.last_sequence)
         shelf.durable(self._log.durable_sequence)
         if shelf.flushing or not shelf.unflushed_bytes:
             return
@@ -180,13 +181,3 @@ class Checkpoint:
             self._flushed_at = now
             self._flushed_log = written
             shelf.flush()
-
-    def _compact(self) -> None:
-        """A part. It looks at two more versions for each one written since the part before: at a
-        fixed pace it would never catch up with clients that write faster."""
-        store = self._store
-        written = store.usage.versions - self._versions
-        if not store.compact_some(min(COMPACT_VERSIONS + 2 * written, COMPACT_VERSIONS_MAX)):
-            self._keeper.dropped()
-            store.commit(self._log.last_sequence)
-        self._versions = store.usage.versions
