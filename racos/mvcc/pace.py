@@ -13,13 +13,15 @@ STEP_MAX: Final = 8192  # however much was written, as by one large deletion
 
 
 class Pace:
-    __slots__ = ("_added", "_usage")
+    __slots__ = ("_added", "_usage", "quiet_steps")
 
     def __init__(self, usage: Usage) -> None:
         self._usage = usage
         self._added = usage.added
+        self.quiet_steps = 0  # so many in a row followed no write
 
     def step(self, least: int) -> int:
-        """Versions for the next step: two more for each one that was written since the last."""
-        before, self._added = self._added, self._usage.added
-        return max(least, min(least + 2 * (self._added - before), STEP_MAX))
+        """Versions for the next step: two for each one that was written since the last."""
+        written, self._added = self._usage.added - self._added, self._usage.added
+        self.quiet_steps = 0 if written else self.quiet_steps + 1
+        return max(least, min(2 * written, STEP_MAX))

@@ -130,6 +130,23 @@ def test_a_compaction_drops_faster_than_clients_write() -> None:
     assert max(held) < 3 * 100 * 100, held
 
 
+def test_a_compaction_is_faster_where_nobody_writes() -> None:
+    def seconds(*, writes: bool) -> float:
+        cluster = Cluster(1, 0, 1)
+        store = cluster.driver(0).store
+        for _ in range(30):
+            cluster.do(0, Txn((), tuple(Put(b"%d" % i) for i in range(1000))))
+        begun, revision = cluster.now, store.revision
+        cluster.submit(0, Compact(revision))
+        while store.dropped_revision < revision and cluster.now < begun + 5:
+            if writes:
+                cluster.submit(0, Put(b"other"))
+            cluster.run(0.05)
+        return cluster.now - begun
+
+    assert seconds(writes=False) < 0.7 * seconds(writes=True)
+
+
 def test_what_a_large_deletion_adds_does_not_make_a_part_of_a_compaction_long() -> None:
     cluster = Cluster(1, 0, 1)
     store, keys = cluster.driver(0).store, 2 * STEP_MAX

@@ -23,9 +23,10 @@ APPLIED: Final = b"a"  # key of the applied position
 CONFIGS: Final = b"c"  # key of the configuration epochs
 PROVEN: Final = b"p"  # is there if the state was once proven here (racos.node.integrity.comparison)
 
-# Looked at in one tick, in about 5 ms; more beside writes. At a much slower pace than etcd's, the
-# 5 s of `etcdctl compact --physical` would not do where they do there.
-COMPACT_VERSIONS = 1000
+COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside many writes
+# Where nobody writes, as when the quota is used up: `etcdctl compact --physical` waits only 5 s.
+_QUIET_COMPACT_VERSIONS = 1200
+_QUIET_TICKS = 10
 LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
@@ -166,7 +167,9 @@ class Checkpoint:
         ShelfError if the disk fails."""
         shelf, store = self._shelf, self._store
         store.load_some(LOAD_KEYS)
-        if is_closed and not store.compact_some(self._pace.step(COMPACT_VERSIONS)):
+        is_quiet = self._pace.quiet_steps >= _QUIET_TICKS
+        least = _QUIET_COMPACT_VERSIONS if is_quiet else COMPACT_VERSIONS
+        if is_closed and not store.compact_some(self._pace.step(least)):
             self._keeper.dropped()
             store.commit(self._log.last_sequence)
         shelf.durable(self._log.durable_sequence)
