@@ -210,6 +210,13 @@ def test_what_a_deletion_ended_is_decoded_when_it_is_looked_at():
     assert lines < 1.1 * applied(before, DeleteRange(b"pods/", b"pods0"))[1]
 
 
+def test_a_member_where_nobody_waits_decodes_no_previous_values(monkeypatch):
+    store = filled()
+    monkeypatch.setattr("racos.mvcc.txn.event_of", lambda *_: pytest.fail("decoded"))
+    store.apply(DeleteRange(b"pods/", b"pods/00100", prev_kv=True), want_result=False)
+    assert store.count(b"pods/", b"pods0") == KEYS - 100
+
+
 def test_a_backup_of_a_large_revision():
     store = filled()
     store.apply(Txn((), (Put(b"z"), DeleteRange(b"pods/", b"pods0"))))

@@ -1,6 +1,8 @@
-"""RocksDB keeps a mark for each deleted entry until it merges its files, and an iterator passes all
-marks up to the next entry. No read may pay for many of them again and again. RocksDB counts what is
-passed, so a busy machine says the same as a quiet one."""
+"""What reads cost RocksDB, by its own counts: a busy machine says the same as a quiet one.
+
+It keeps a mark for each deleted entry until it merges its files, and an iterator passes all marks
+up to the next entry. No read may pay for many of them again and again.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +14,7 @@ from racos.mvcc.command import Compact, DeleteRange, Puts, Range
 from racos.mvcc.store import Store
 from racos.storage import index as index_module
 from racos.storage.index import Index
+from tests.storage.test_index import wait_for_flush
 
 KEYS = 5000
 NAMES = [b"pods/%04d" % number for number in range(KEYS)]
@@ -38,9 +41,12 @@ class Counted:
     def put(self, names):
         self.do(Puts(names, names))
 
+    def figure(self, name):
+        return int(re.search(rf"\.{name} COUNT : (\d+)", self._options.get_statistics())[1])
+
     def passed(self):
         """Since this was asked last."""
-        total = int(re.search(r"iter\.skip COUNT : (\d+)", self._options.get_statistics())[1])
+        total = self.figure("iter.skip")
         before, self._before = self._before, total
         return total - before
 
@@ -104,3 +110,12 @@ def test_who_reads_everything_in_steps_passes_each_about_once(counted, before, r
     counted.passed()
     assert {kv.key for versions in view.steps(50) for kv in versions} >= set(NAMES)
     assert counted.passed() < 6 * KEYS
+
+
+def test_a_list_leaves_the_block_cache_as_it_is(counted):
+    counted.index.flush()
+    wait_for_flush(counted.index)
+    assert all(counted.index.neighbours([b"k" + name for name in NAMES]))
+    assert counted.figure("block.cache.add") == 0
+    assert counted.index.get(b"k" + NAMES[0])
+    assert counted.figure("block.cache.add") == 1
