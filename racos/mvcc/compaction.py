@@ -16,7 +16,7 @@ from __future__ import annotations
 from itertools import islice
 
 from racos.mvcc.command import CodedValue, KeyValue
-from racos.mvcc.encoding import PAST, after, decode_record, key_of_past, split_past_key
+from racos.mvcc.encoding import CHANGES, PAST, after, decode_record, key_of_past, split_past_key
 from racos.mvcc.history import History, drop_changes
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.shelf import Shelf
@@ -26,12 +26,13 @@ from racos.mvcc.sums import version_hash
 class Compactor:
     """One pass for compaction to `revision`."""
 
-    __slots__ = ("_cursor", "_index", "_replaced_to", "_shelf", "revision")
+    __slots__ = ("_changes", "_cursor", "_index", "_replaced_to", "_shelf", "revision")
 
     def __init__(self, shelf: Shelf, index: KeyIndex, history: History, revision: int) -> None:
         self._shelf = shelf
         self._index = index
         self._cursor: bytes | None = PAST  # None: all versions were looked at
+        self._changes = CHANGES  # no names of changes are left below this entry
         self.revision = revision
         # Versions go that were replaced up to this revision.
         self._replaced_to = revision - history.keeps_replaced(revision)
@@ -41,7 +42,9 @@ class Compactor:
         if self._cursor is not None:
             self._cursor = self._drop_versions(self._cursor, versions_max)
             return False
-        return drop_changes(self._shelf, self.revision, versions_max)
+        # Not from the beginning: the shelf would pass all that the steps before have deleted.
+        self._changes = next(self._shelf.keys(self._changes, after(CHANGES)), self._changes)
+        return drop_changes(self._shelf, self.revision, versions_max, self._changes)
 
     def _drop_versions(self, cursor: bytes, versions_max: int) -> bytes | None:
         """Handle the entries from `cursor` on; where to go on, None at the end."""

@@ -368,14 +368,14 @@ class History:
         self._first_recent += gone
 
 
-def drop_changes(shelf: Shelf, below: int, entries_max: int) -> bool:
+def drop_changes(shelf: Shelf, below: int, entries_max: int, start: bytes = CHANGES) -> bool:
     """Delete names of changes below this revision, as far as whole entries go; whether it is done.
 
     An entry goes when the one behind it begins at or below the revision: so it stands for nothing
-    that may still be asked.
+    that may still be asked. None is left below `start`.
     """
     before: bytes | None = None
-    found = shelf.keys(CHANGES, after(CHANGES))
+    found = shelf.keys(start, after(CHANGES))
     for entry in islice(found, entries_max + 1):
         if revision_of_changes(entry) > below:
             return True

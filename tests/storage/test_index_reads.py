@@ -32,8 +32,11 @@ class Counted:
 
     def do(self, command):
         (self.store.put_all if isinstance(command, Puts) else self.store.apply)(command)
-        while not self.store.compact_some(KEYS):
-            pass
+        while not self.store.compact_some(50):
+            self._write()
+        self._write()
+
+    def _write(self):
         self.store.commit(1)
         while self.index.durable(1):
             pass
@@ -79,6 +82,16 @@ def test_a_scan_does_not_pass_what_was_deleted_beyond_its_ends(counted):
     assert list(index.keys(b"ka", b"kb")) == [b"ka"]
     assert list(index.scan(b"kp", b"kp")) == list(index.scan(b"kq", b"kp", reverse=True)) == []
     assert counted.passed() < FEW
+
+
+def test_a_compaction_does_not_pass_what_it_has_dropped_itself(counted):
+    for _ in range(KEYS):
+        counted.put([b"leader"])
+    counted.passed()
+    counted.do(Compact(counted.store.revision))
+    assert counted.store.usage.versions == KEYS + 2
+    assert len(list(counted.index.keys(b"r", b"s"))) == 1
+    assert counted.passed() < 10 * KEYS
 
 
 def test_a_get_at_an_older_revision_after_a_compaction(counted):
