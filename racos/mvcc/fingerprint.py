@@ -1,10 +1,10 @@
 """A hash over everything that a read at one revision shows: HashKV.
 
 So it is the same before and after any compaction that leaves the revision readable. Each version is
-hashed by itself and the hashes are added up, so the work can be done in small steps
-while writes go on. Sums of 64-bit hashes find what goes wrong by accident; they do not resist
-somebody who looks for a collision. A coded value counts with its length and digest: its bytes were
-checked against those when it was coded, and are whenever it is read.
+hashed by itself and the hashes are added up, so the work can be done in small steps while writes go
+on. Sums of 64-bit hashes find what goes wrong by accident; they do not resist somebody who looks
+for a collision. A coded value counts with its length and digest: its bytes were checked against
+those when it was coded, and are whenever it is read.
 """
 
 from __future__ import annotations

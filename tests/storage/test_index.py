@@ -132,6 +132,17 @@ def test_a_scan_after_a_write_does_not_sort_anew_all_that_waits(index: Index) ->
     assert peak < 50_000
 
 
+def test_a_scan_keeps_its_bound_though_the_caller_does_not(index: Index) -> None:
+    """RocksDB has only the address of that object, and others would take its place."""
+    index.put_many({b"k%05d" % number: b"" for number in range(100)})
+    index.commit(1)
+    index.durable(1)
+    stop = 20
+    scans = index.scan(b"k", b"k%05d" % stop), index.keys(b"k", b"k%05d" % stop)
+    others = [b"k%05d" % (number % 2) for number in range(10_000)]
+    assert [len(list(scan)) for scan in scans] == [stop, stop], others[0]
+
+
 def test_a_snapshot_holds_commits_only_and_does_not_change(index: Index) -> None:
     for name in (b"a", b"b", b"c"):
         index.put(name, name)
