@@ -90,3 +90,14 @@ def test_a_list_from_the_shelf_has_the_keys_that_were_there_when_it_began():
     store.apply(DeleteRange(b"0700"))
     store.apply(Put(b"0800+"))
     assert finish(steps) == expected
+
+
+def test_gets_of_many_keys_at_a_time_keep_no_more_than_there_is_room_for():
+    writer, keys = Store(CountingShelf()), [b"%d" % number for number in range(1000)]
+    writer.put_all(Puts(keys, [INLINE] * len(keys)))
+    writer.commit()
+    store = Store(writer.shelf, cache_bytes=CACHE_BYTES)
+    for start in range(0, len(keys), 10):
+        assert all(store.present(keys[start : start + 10]))
+    assert is_in_memory(store, keys[-50])
+    assert not is_in_memory(store, keys[-CACHE_BYTES // RECORD_OVERHEAD_BYTES])
