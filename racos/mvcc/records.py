@@ -11,10 +11,9 @@ that is replaced gives its bytes back, so a few keys that change all the time pu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import compress, filterfalse
 from operator import not_
-from typing import TypeAlias
 
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import LIVE, decode_record, encode_record
@@ -24,8 +23,6 @@ CACHE_BYTES = 32 << 20
 RECORD_OVERHEAD_BYTES = 350  # of a version in memory: its key, heads of objects, a dict's entry
 _FEW = 8  # records that are fetched one by one rather than by a scan
 _SAMPLED = 32  # one of so many keys of a list shows whether most are in memory
-
-_Read: TypeAlias = Callable[[Sequence[bytes]], list[bytes | None]]
 
 
 class Records:
@@ -70,16 +67,16 @@ class Records:
     def peek_all(self, keys: Sequence[bytes], *, apart: bool = False) -> list[bytes | None]:
         """As `get_all`, of keys in order, and the cache stays as it is. If they are `apart`, many
         other live ones may be between them."""
-        read: _Read = self._shelf.many if apart else self._shelf.neighbours
         if not apart and len(keys) > _SAMPLED:
             sample = self._cached(keys[::_SAMPLED])
             if 2 * sample.count(None) > len(sample):  # a scan passes by the others anyway
-                return read([LIVE + key for key in keys])
+                return self._shelf.neighbours([LIVE + key for key in keys])
         records = self._cached(keys)
         if all(records):
             return records
         missing = [LIVE + key for key in compress(keys, map(not_, records))]
-        found = iter(read(missing) if len(missing) > _FEW else self._shelf.many(missing))
+        read = self._shelf.many if apart or len(missing) <= _FEW else self._shelf.neighbours
+        found = iter(read(missing))
         return [record or next(found) for record in records]
 
     def put(self, kv: KeyValue) -> bytes:
