@@ -329,6 +329,23 @@ def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     assert line == "" or (str(tmp_path / "index") in line and "\n" not in line)
 
 
+def test_damage_that_a_scan_from_the_end_meets_below_its_range_is_named(tmp_path: Path) -> None:
+    """Reading the range from its start, as after too many marks, would not come upon it."""
+    victim = filled(tmp_path / "index")[0]
+    data = bytearray(victim.read_bytes())
+    data[data.index(b"01500" * 20)] ^= 1
+    victim.write_bytes(data)
+    with contextlib.closing(open_index(tmp_path / "index")) as index:
+        for number in range(1500, 3000):
+            key = b"k%05d" % number
+            with contextlib.suppress(ShelfError):
+                index.get(key)
+                break  # the first of the next block
+        assert number > 1500
+        with pytest.raises(ShelfError, match="index is damaged"):
+            list(index.scan(key, key + b"\0", reverse=True))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("place", [0, 1], ids=["sorted", "large"])
 @pytest.mark.parametrize("how", ["gone", "short", "empty", "zeros"])
