@@ -18,6 +18,7 @@ from racos.errors import (
     Unavailable,
 )
 from racos.mvcc.auth.guard import Gate
+from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
     CodedValue,
@@ -30,7 +31,6 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.history import EVERY_KEY
 from racos.mvcc.lease import LeaseInfo
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
@@ -213,11 +213,11 @@ class Backend(Protocol):
         """Begin to give back space that nothing needs; returns at once."""
 
     def history(
-        self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY
     ) -> Iterable[tuple[int, Sequence[Event]]]:
-        """(revision, events in order) for each revision in [start, end] that changed keys from
-        keys[0] on and below keys[1] (b"": no end), of those keys alone. Compacted if start is too
-        old, or if a compaction comes while the events of a large revision are gone through.
+        """(revision, events in order) for each revision in [start, end] that changed keys within
+        `keys`, of those keys alone. One without events is a place to pause. Compacted if start is
+        too old, or if a compaction comes while they are gone through.
 
         start == compact_revision is allowed and yields a tombstone kept there (etcd #19179).
         """

@@ -16,6 +16,7 @@ from typing import Any
 
 from etcdshim.backend import BackendStatus, MemberInfo, ServerStopped, Waiting, WaitingTogether
 from racos.mvcc.auth.guard import Gate
+from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
     ByUser,
@@ -36,7 +37,6 @@ from racos.mvcc.command import (
 )
 from racos.mvcc.digest import digest
 from racos.mvcc.errors import StoreError
-from racos.mvcc.history import EVERY_KEY
 from racos.mvcc.lease import LeaseInfo
 from racos.mvcc.steps import Steps
 from racos.mvcc.store import Store
@@ -245,7 +245,7 @@ class MemoryBackend:
         """There is no disk."""
 
     def history(
-        self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY
     ) -> Iterable[tuple[int, Sequence[Event]]]:
         return self._store.history(start, end, keys)
 

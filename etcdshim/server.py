@@ -41,6 +41,7 @@ from etcdshim.timekeeper import Timekeeper
 from racos import __version__
 from racos.backup.source import BackupError
 from racos.errors import MemberRemoved, ShelfError, Unavailable
+from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
     AlarmKind,
@@ -54,7 +55,6 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.history import EVERY_KEY
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
 from racos.node.allocator import keep_large_buffers
@@ -146,7 +146,7 @@ class NodeBackend:
         return await self._node.load(values, background=background)
 
     def history(
-        self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY
     ) -> Iterable[tuple[int, Sequence[Event]]]:
         return self._node.history(start, end, keys)
 

@@ -1,8 +1,8 @@
-"""Reads one bounded piece of history for the watchers of a stream that are behind."""
+"""Reads history, a bounded piece at a time, for the watchers of a stream that are behind."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from etcdshim.backend import Backend
@@ -10,6 +10,7 @@ from etcdshim.limits import Limits
 from etcdshim.watches.events import SharedEvent
 from etcdshim.watches.hub import Watcher
 from etcdshim.watches.index import WatcherIndex
+from racos.mvcc.bounds import Bounds, bounds_of
 from racos.mvcc.steps import Steps
 
 _EVENTS_PER_STEP = 128  # a few milliseconds, if they are not in memory
@@ -22,6 +23,39 @@ class Piece(NamedTuple):
     reached: int
 
 
+class Sweep:
+    """Whose turn it is. The history is read in order, and watchers join where they are reached.
+
+    For those who come later and begin further back it turns back a little: a client that connects
+    again creates its watchers one after the other. Beyond that they wait for the next sweep, or
+    those before them might never get to the end.
+    """
+
+    __slots__ = ("_left", "_spare")
+
+    def __init__(self) -> None:
+        self._left = range(0)  # revisions
+        self._spare = 0  # so many it may read again
+
+    def choose(self, behind: Collection[Watcher], target: int) -> list[Watcher]:
+        """Those to read the next piece for; `target` is the newest revision."""
+        left, first = self._left, min(watcher.position for watcher in behind)
+        ahead = [watcher for watcher in behind if watcher.position >= left.start]
+        if not (left and ahead):
+            # It follows the writes that go on meanwhile, but a slow reader may never catch up.
+            self._left = range(first, target + 1 + (target - first))
+            self._spare = (target - first) // 4
+        elif left.start - first > self._spare:
+            return ahead
+        elif first < left.start:
+            self._spare -= left.start - first
+            self._left = range(first, left.stop)
+        return list(behind)
+
+    def passed(self, revision: int) -> None:
+        self._left = range(revision + 1, self._left.stop)
+
+
 def read_history(
     backend: Backend, watchers: Sequence[Watcher], target: int, limits: Limits
 ) -> Steps[Piece]:
@@ -32,13 +66,15 @@ def read_history(
     """
     first = min(watcher.position for watcher in watchers)
     last = min(first + limits.watch_catch_up_revisions - 1, target)
+    reached = [watcher for watcher in watchers if watcher.position <= last]
     index: WatcherIndex[Watcher] = WatcherIndex()
-    for watcher in watchers:
-        if watcher.position <= last:
-            index.add(watcher.span, watcher)
+    for watcher in reached:
+        index.add(watcher.span, watcher)
     found: dict[Watcher, list[SharedEvent]] = {}
     size = seen = 0
-    for revision, events in backend.history(first, last, _hull(watchers)):
+    for revision, events in backend.history(first, last, _keys_of(reached or watchers)):
+        if not events:
+            yield
         for event in events:
             seen += 1
             if not seen % _EVENTS_PER_STEP:
@@ -54,7 +90,7 @@ def read_history(
     return Piece(found, last)
 
 
-def _hull(watchers: Sequence[Watcher]) -> tuple[bytes, bytes]:
-    """The least range with all their keys: nobody else's events need be looked at."""
-    ends = [start + b"\0" if end is None else end for start, end in (w.span for w in watchers)]
-    return min(watcher.span[0] for watcher in watchers), b"" if b"" in ends else max(ends)
+def _keys_of(watchers: Sequence[Watcher]) -> Bounds:
+    """Nobody else's events are made: that costs far more than to pass them."""
+    spans = (watcher.span for watcher in watchers)
+    return bounds_of((start, start + b"\0" if end is None else end) for start, end in spans)

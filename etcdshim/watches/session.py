@@ -28,7 +28,7 @@ from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.watches.events import Answer, watch_id_field
-from etcdshim.watches.history import read_history
+from etcdshim.watches.history import Sweep, read_history
 from etcdshim.watches.hub import Hub, Watcher
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
@@ -66,6 +66,7 @@ class WatchSession:
         self._headers = headers
         self._watchers: dict[int, Watcher] = {}
         self._behind: dict[Watcher, None] = {}
+        self._sweep = Sweep()
         self._ended: set[int] = set()  # watchers that a compaction ended; their ids are still taken
         self._next_id = 0
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
@@ -304,7 +305,8 @@ class WatchSession:
         self._drop_compacted()
         if not self._behind:
             return
-        target, watchers = self._hub.dispatched, tuple(self._behind)
+        target = self._hub.dispatched
+        watchers = self._sweep.choose(self._behind, target)
         try:
             piece = await finish(read_history(self._backend, watchers, target, self._limits))
         except Compacted:
@@ -312,6 +314,7 @@ class WatchSession:
         except BackendFailure as failure:
             raise translate(failure) from failure
         # From here on nothing awaits: see `hub`.
+        self._sweep.passed(piece.reached)
         header = self._hub.header_at(target)
         for watcher in watchers:
             if watcher not in self._behind:

@@ -6,11 +6,13 @@ the shelf, as the names of the keys each revision changed. Their versions are th
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TypeAlias
 
+from racos.mvcc.bounds import EVERY_KEY, Bounds, is_within, searched
 from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
@@ -37,13 +39,17 @@ Entry: TypeAlias = list[Change] | Written  # what one revision did; nearly all a
 
 # A version before and after its value was coded anew, and whether it is a past one.
 Replaced: TypeAlias = tuple[KeyValue, KeyValue, bool]
+_Names: TypeAlias = list[tuple[bool, bytes]]  # of a revision's changes: whether it deletes, the key
+# Revisions that were wanted, where to go on, and how many changes were looked at.
+_Searched: TypeAlias = tuple[Collection[int], int, int]
 
 FIRST_WRITE = 2  # revision 1 is the empty store
-EVERY_KEY = (b"\0", b"")  # a range: from the first on, and below the second (b"": no end)
 RECENT_BYTES = 16 << 20
 FEW_EVENTS = 512  # of a revision, are made at once
 _ALL = slice(None)
 _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
+_READ_AHEAD_BYTES = 8 << 10  # of such entries; a client that writes alone leaves one for each put
+_PASSED_MAX = 4096  # changes to other keys than a reader wants, about a millisecond
 # What a compaction spares of the versions that its own revision replaced: the small objects that go
 # with a lease they share, or one as large as a request may be.
 _REPLACED_MAX = 1024
@@ -81,7 +87,7 @@ class History:
         self._written = index.written_bytes  # when something was saved last
         self._bytes_max = recent_bytes
         # The part of the shelf that was read last: its first revision, and the changes from there.
-        self._chunk: tuple[int, list[list[tuple[bool, bytes]]]] = (0, [])
+        self._chunk: tuple[int, list[_Names]] = (0, [])
         self._spared: tuple[int, int | None] = (0, None)  # the last answer of `_find_spared`
 
     @property
@@ -136,10 +142,10 @@ class History:
         self,
         revision: int,
         compact_revision: int,
-        keys: tuple[bytes, bytes] = EVERY_KEY,
+        keys: Bounds = EVERY_KEY,
         compacted: Callable[[], int] | None = None,
     ) -> Sequence[Event]:
-        """What one revision changed in the range `keys`, in order; nothing before the first write.
+        """What one revision changed within `keys`, in order; nothing before the first write.
 
         As in etcd, the previous version is the one before the revision: what a transaction itself
         made and then replaced is nobody's past, and what it created had none. At `compact_revision`
@@ -160,7 +166,7 @@ class History:
             entry = [entry]
         if keys != EVERY_KEY:
             named = zip(entry, names_of(entry), strict=True)
-            entry = [change for change, (_, key) in named if _is_within(key, keys)]
+            entry = [change for change, (_, key) in named if is_within(key, keys)]
 
         def make(part: slice) -> Sequence[Event]:
             return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
@@ -169,11 +175,12 @@ class History:
         return Lazy(len(entry), make) if is_long else make(_ALL)
 
     def _stored_events(
-        self, revision: int, keys: tuple[bytes, bytes], compacted: Callable[[], int]
+        self, revision: int, keys: Bounds, compacted: Callable[[], int]
     ) -> Sequence[Event]:
         names = self._names(revision)
         if keys != EVERY_KEY:
-            names = [name for name in names if _is_within(name[1], keys)]
+            stop = searched(keys)
+            names = [name for name in names if bisect_right(keys, name[1], 0, stop) & 1]
 
         def make(part: slice) -> Sequence[Event]:
             is_bare = self._is_bare(revision, compacted())
@@ -189,40 +196,57 @@ class History:
         return revision == compact_revision and not self.keeps_replaced(revision)
 
     def revisions(
-        self, first: int, last: int, keys: tuple[bytes, bytes], compacted: Callable[[], int]
+        self, first: int, last: int, keys: Bounds, compacted: Callable[[], int]
     ) -> Iterator[int]:
-        """Those of [first, last] that changed a key of the range `keys`.
+        """Those of [first, last] that changed a key within `keys`; and another one whenever many
+        changes were passed, so that the reader can pause.
 
-        Much cheaper than to look at the events of each: most watchers begin a little behind, and
-        nothing that concerns them has happened since. Those on the shelf come one by one, so that
-        their events need not read them again. Raises Inconsistent, and as `events` does.
+        Much cheaper than to look at the events of each: most of what a watcher has missed concerns
+        others. Those on the shelf come entry by entry, so that their events need not read it again.
+        Raises Inconsistent, and as `events` does.
         """
         if keys == EVERY_KEY:
             yield from range(first, last + 1)
             return
-        while first <= last and first < self._first_recent:
+        passed = 0
+        while first <= last:
             if first < compacted():
                 raise Compacted(f"revision {first} has been compacted")
-            if self._touches(first, keys):
-                yield first
-            first += 1
-        if first <= last:
-            yield from self._recent_revisions(first, last, keys)
+            search = self._search_stored if first < self._first_recent else self._search_recent
+            found, first, changes = search(first, last, keys)
+            yield from found
+            passed += changes
+            if passed >= _PASSED_MAX and first - 1 not in found:
+                passed = 0
+                yield first - 1
 
-    def _recent_revisions(self, first: int, last: int, keys: tuple[bytes, bytes]) -> list[int]:
-        start, end = keys
+    def _search_stored(self, first: int, last: int, keys: Bounds) -> _Searched:
+        start, chunk = self._chunk_of(first)
+        part, stop = chunk[first - start : last + 1 - start], searched(keys)
+        found = {
+            revision: None
+            for revision, names in enumerate(part, first)
+            for _, key in names
+            if bisect_right(keys, key, 0, stop) & 1
+        }
+        return found, first + len(part), sum(map(len, part))
+
+    def _search_recent(self, first: int, last: int, keys: Bounds) -> _Searched:
         found: list[int] = []
-        stop = last + 1 - self._first_recent
-        for revision, entry in enumerate(self._recent[first - self._first_recent : stop], first):
-            if isinstance(entry, list):
-                if self._touches(revision, keys):
+        start, stop, changes = first - self._first_recent, searched(keys), 0
+        entries = self._recent[start : start + min(last + 1 - first, _PASSED_MAX)]
+        for revision, entry in enumerate(entries, first):
+            if not isinstance(entry, list):  # nearly always
+                changes += 1
+                if bisect_right(keys, entry[0], 0, stop) & 1:
                     found.append(revision)
-            elif start <= entry[0] and (entry[0] < end or not end):  # nearly always: no call
+                continue
+            changes += len(entry)
+            if any(bisect_right(keys, key, 0, stop) & 1 for _, key in names_of(entry)):
                 found.append(revision)
-        return found
-
-    def _touches(self, revision: int, keys: tuple[bytes, bytes]) -> bool:
-        return any(_is_within(key, keys) for key in self.changed_keys(revision))
+            if changes >= _PASSED_MAX:
+                break
+        return found, revision + 1, changes
 
     def replace(self, changed: Collection[Replaced]) -> None:
         """Versions are kept in another way: so the events in memory have to name them, too."""
@@ -321,7 +345,11 @@ class History:
         """Whether `changes_since` has more than so many."""
         if self.newest - revision > count:
             return True
-        return any(islice(self.changes_since(revision), count, count + 1))
+        start = revision + 1 - self._first_recent
+        if start < 0:
+            return any(islice(self.changes_since(revision), count, count + 1))
+        entries = self._recent[start:]
+        return sum([len(each) if isinstance(each, list) else 1 for each in entries]) > count
 
     def _read(self, revision: int, names: Sequence[tuple[bool, bytes]]) -> Sequence[Event]:
         """Events of a revision that is not in memory any more: all that it has of these keys.
@@ -339,16 +367,32 @@ class History:
             events.append(Event(is_delete, kv, before))
         return events
 
-    def _names(self, revision: int) -> list[tuple[bool, bytes]]:
+    def _names(self, revision: int) -> _Names:
         """The keys that a revision on the shelf changed, in order. Raises Inconsistent."""
+        first, chunk = self._chunk_of(revision)
+        return chunk[revision - first]
+
+    def _chunk_of(self, revision: int) -> tuple[int, list[_Names]]:
+        """Consecutive revisions on the shelf, this one among them: the first, and their names."""
         first, chunk = self._chunk
         if not first <= revision < first + len(chunk):
             first, data = self._find_chunk(revision)
             chunk = decode_changes(data)
             if revision >= first + len(chunk):
                 raise _unknown(revision)
+            if len(data) < _READ_AHEAD_BYTES:
+                self._read_ahead(first, chunk, _READ_AHEAD_BYTES - len(data))
             self._chunk = (first, chunk)
-        return chunk[revision - first]
+        return self._chunk
+
+    def _read_ahead(self, first: int, chunk: list[_Names], room_bytes: int) -> None:
+        """Add the entries that follow, as far as there is room."""
+        start, end = changes_key(first + len(chunk)), changes_key(self._first_recent)
+        for entry, data in self._shelf.scan(start, end):
+            room_bytes -= len(data)
+            if room_bytes < 0 or revision_of_changes(entry) != first + len(chunk):
+                return
+            chunk += decode_changes(data)
 
     def _find_chunk(self, revision: int) -> tuple[int, bytes]:
         """The shelf's entry that has this revision, if any has, and the first one in it."""
@@ -387,10 +431,6 @@ def drop_changes(shelf: Shelf, below: int, entries_max: int, start: bytes = CHAN
 
 def _unknown(revision: int) -> Inconsistent:
     return Inconsistent(f"history of revision {revision}: nothing says what changed")
-
-
-def _is_within(key: bytes, keys: tuple[bytes, bytes]) -> bool:
-    return keys[0] <= key and (key < keys[1] or not keys[1])
 
 
 def _differ(names: Sequence[tuple[bool, bytes]]) -> bool:

@@ -14,6 +14,7 @@ from racos.mvcc.alarms import AlarmTable
 from racos.mvcc.auth.errors import AuthError
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.auth.table import AccountTable
+from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     AlarmResult,
     AlarmSwitch,
@@ -65,7 +66,7 @@ from racos.mvcc.encoding import (
     encode_counters,
 )
 from racos.mvcc.errors import Compacted, FutureRevision, LeaseExists, LeaseNotFound, StoreError
-from racos.mvcc.history import EVERY_KEY, FIRST_WRITE, RECENT_BYTES, Entry, History
+from racos.mvcc.history import FIRST_WRITE, RECENT_BYTES, Entry, History
 from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Moved, Outdated, Referred
 from racos.mvcc.lease import Lease, LeaseTable
 from racos.mvcc.load import load
@@ -392,10 +393,11 @@ class Store:
         return self.range(Range(key, range_end, revision=revision, count_only=True)).count
 
     def history(
-        self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY
     ) -> Iterator[tuple[int, Sequence[Event]]]:
         """(revision, events in order) for each revision in [start, end] up to the newest that
-        changed keys from keys[0] on and below keys[1], where b"" is no end; of those keys alone.
+        changed keys within `keys`; of those keys alone. After many changes to other keys there is
+        one without events, where the reader may pause.
 
         Raises Compacted, at once or while iterating, when a revision is below compact_revision. At
         compact_revision itself prev_kv may be missing (see `History.keeps_replaced`).
@@ -684,7 +686,7 @@ class Store:
             raise Compacted(f"revision {revision} is below {self.compact_revision}")
 
     def _iterate_history(
-        self, start: int, end: int, keys: tuple[bytes, bytes]
+        self, start: int, end: int, keys: Bounds
     ) -> Iterator[tuple[int, Sequence[Event]]]:
         def compacted() -> int:
             return self.compact_revision

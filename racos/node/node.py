@@ -35,6 +35,7 @@ from racos.errors import (
     Unavailable,
 )
 from racos.mvcc.auth.guard import Gate
+from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
     AlarmKind,
@@ -48,7 +49,6 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.history import EVERY_KEY
 from racos.mvcc.lease import LeaseInfo
 from racos.mvcc.members.commands import MemberUpdate
 from racos.mvcc.steps import Steps
@@ -446,7 +446,7 @@ class Node:
             listener(first, last)
 
     def history(
-        self, start: int, end: int, keys: tuple[bytes, bytes] = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY
     ) -> Iterable[tuple[int, Sequence[Event]]]:
         """See `Store.history`; Unavailable as `range`."""
         if not self.driver.proof.proven:

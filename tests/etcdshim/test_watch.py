@@ -18,6 +18,7 @@ from etcdshim.watches.session import WatchSession
 from racos.mvcc.command import Put, Txn
 from racos.mvcc.store import Store
 from tests.etcdshim.fakes import Server, make_server, summary
+from tests.mvcc.test_rewind import CountingShelf
 
 BIG = 10_000  # bytes; above the inline limit of the tests with coded values
 
@@ -530,3 +531,66 @@ async def test_a_compaction_while_a_large_revision_is_read_from_disk_ends_the_wa
         await client.create(key=b"after")
         await server.put(b"after")
         assert summary(await client.next()) == [("put", b"after", 3004)]
+
+
+async def test_watchers_behind_have_no_events_made_of_the_keys_between_theirs(monkeypatch):
+    shelf = CountingShelf()
+    monkeypatch.setattr(memory_backend, "Store", partial(Store, shelf, recent_bytes=0))
+    server = make_server()
+    for key in (b"a", *[b"m"] * 500, b"z"):
+        await server.put(key)
+    shelf.searches = 0
+    async with server.watch() as client:
+        for key in (b"a", b"z"):
+            client.ask(pb.WatchRequest(create_request={"key": key, "start_revision": 1}))
+        answers = [summary(answer) for answer in await client.settle() if answer.events]
+    assert answers == [[("put", b"a", 2)], [("put", b"z", 503)]]
+    assert shelf.searches < 10
+
+
+async def test_a_watcher_catches_up_though_others_keep_coming_that_begin_further_back():
+    server = limited(watch_catch_up_revisions=10)
+    for key in (*[b"other"] * 100, b"a"):
+        await server.put(key)
+    async with server.watch() as client:
+        await client.create(key=b"a", start_revision=1)
+        for _ in range(200):
+            client.ask(pb.WatchRequest(create_request={"key": b"b", "start_revision": 1}))
+            await asyncio.sleep(0)
+        sent = client.stream.answers
+        answers = [pb.WatchResponse.FromString(sent.get_nowait()) for _ in range(sent.qsize())]
+    assert [summary(each) for each in answers if each.events] == [[("put", b"a", 102)]]
+
+
+async def test_one_that_begins_further_back_has_its_turn_beside_one_that_never_catches_up():
+    server = limited(watch_catch_up_revisions=2)
+    for key in (b"b", *[b"a"] * 40):
+        await server.put(key)
+    async with server.watch() as client:
+        await client.create(key=b"a", start_revision=3)
+        await client.next()
+        client.ask(pb.WatchRequest(create_request={"key": b"b", "start_revision": 1}))
+        for _ in range(200):
+            await server.put(b"a")
+            await asyncio.sleep(0)
+            for _ in range(4):
+                await server.put(b"a")
+            if (answer := await client.next()).watch_id and answer.events:
+                break
+    assert summary(answer) == [("put", b"b", 2)]
+
+
+async def test_watchers_that_come_one_after_the_other_still_share_most_of_a_pass(monkeypatch):
+    shelf = CountingShelf()
+    monkeypatch.setattr(memory_backend, "Store", partial(Store, shelf, recent_bytes=0))
+    server = limited(watch_catch_up_revisions=10)
+    for _ in range(400):
+        await server.put(b"a")
+    shelf.searches = events = 0
+    async with server.watch() as client:
+        await client.create(key=b"a", start_revision=1)
+        events += len((await client.next()).events)
+        client.ask(pb.WatchRequest(create_request={"key": b"a", "start_revision": 1}))
+        while events < 800:
+            events += len((await client.next()).events)
+    assert 400 <= shelf.searches < 520

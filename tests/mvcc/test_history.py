@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
+from racos.mvcc.bounds import bounds_of
 from racos.mvcc.command import Compact, DeleteRange, Put, Range, Txn
-from racos.mvcc.encoding import CHANGES, LIVE, PAST, after
+from racos.mvcc.encoding import CHANGES, LIVE, PAST, after, changes_key
 from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.store import Store
 
@@ -115,3 +118,38 @@ def test_a_large_revision_may_change_a_key_twice(recent_bytes: int) -> None:
     first, *_, last = events
     assert (first.kv.value, last.kv.value) == (b"1", b"2")
     assert first.prev_kv.mod_revision == last.prev_kv.mod_revision == store.revision - 1
+
+
+@pytest.mark.parametrize("recent_bytes", [1 << 24, 40_000, 0])
+@pytest.mark.parametrize("seed", range(4))
+def test_who_wants_several_ranges_gets_their_events_and_no_others(seed, recent_bytes):
+    rng, store = random.Random(seed), Store(recent_bytes=recent_bytes)
+    keys = MANY[:40]
+    for _ in range(900):
+        some = rng.sample(keys, rng.choice((1, 1, 1, 30)))
+        store.apply(Txn((), tuple(rng.choice((Put, Put, DeleteRange))(key) for key in some)))
+        store.apply(Put(rng.choice(keys)))
+        if rng.random() < 0.3:
+            store.commit()
+    everything = [(at, event) for at, events in store.history(1, 9999) for event in events]
+    for count in (1, 2, 3, 8):
+        starts = [rng.randrange(36) for _ in range(count)]
+        ranges = [(keys[at], rng.choice([*keys[at + 1 : at + 5], b""])) for at in starts]
+        first, last = sorted(rng.sample(range(store.revision), 2))
+        found = store.history(first, last, bounds_of(ranges))
+        assert [(at, event) for at, events in found for event in events] == [
+            (at, event)
+            for at, event in everything
+            if first <= at <= last
+            and any(start <= event.kv.key < (end or b"z") for start, end in ranges)
+        ]
+
+
+def test_a_hole_between_small_entries_is_named_too():
+    store = Store()
+    for key in MANY[:5]:
+        store.apply(Put(key))
+        store.commit()
+    store.shelf.delete(changes_key(4))
+    with pytest.raises(Inconsistent, match="history of revision 4: nothing says what changed"):
+        list(Store(store.shelf).history(2, 5, (b"x", b"y")))

@@ -9,6 +9,10 @@ import tracemalloc
 
 import pytest
 
+from etcdshim.limits import Limits
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.watches.history import read_history
+from etcdshim.watches.hub import Watcher
 from racos.mvcc.command import (
     Compact,
     Compare,
@@ -355,3 +359,16 @@ def test_a_filtered_page_in_key_order_is_read_only_until_it_is_full():
     assert [kv.key for kv in page.kvs] == [b"pods/00010", b"pods/00011"]
     assert (page.count, page.more) == (3000, True)
     assert 0 < shelf.entries < 1000
+
+
+@pytest.mark.parametrize("recent_bytes", [1 << 30, 0])
+def test_a_watcher_that_passes_many_large_transactions(recent_bytes):
+    store = Store(recent_bytes=recent_bytes)
+    for _ in range(500):
+        store.apply(Txn((), tuple(map(Put, names(100)))))
+        store.commit()
+    store.apply(Put(b"watched"))
+    watcher = Watcher(None, 0, pb.WatchCreateRequest(key=b"watched", start_revision=1), Limits())
+    piece, lines = counted(read_history(store, [watcher], store.revision, Limits()))
+    assert [each.event.kv.key for each in piece.events[watcher]] == [b"watched"]
+    assert lines < 1.5 * LINES_MAX
