@@ -138,7 +138,7 @@ def _alarm(alarm: Alarm) -> bytes:
 
 
 def _lease(id_: int, ttl: int) -> tuple[bytes, bytes]:
-    return _NUMBER.pack(id_), pb.Lease(id=id_, ttl=ttl).SerializeToString()
+    return id_.to_bytes(8, "big", signed=True), pb.Lease(id=id_, ttl=ttl).SerializeToString()
 
 
 def _member(member: MemberFacts) -> bytes:

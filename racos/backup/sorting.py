@@ -18,7 +18,7 @@ from racos.mvcc.view import View
 __all__ = ["Named", "Sorting"]
 
 _RUN = 4096  # names sorted at a time, a few milliseconds
-_HEAD = Struct("<QIHB")  # revision, size, length of key, whether it is a tombstone
+_HEAD = Struct("<QIIB")  # revision, size, length of key, whether it is a tombstone
 
 
 class Named(NamedTuple):

@@ -144,7 +144,7 @@ class Source:
     def _leases(self) -> Iterator[LeaseGrant]:
         for key, value in self._database.entries(b"lease"):
             lease = self._message(pb.Lease, value, f"lease {key.hex()}")
-            if lease.id <= 0 or lease.ttl <= 0 or lease.id.to_bytes(8, "big") != key:
+            if not lease.id or lease.ttl <= 0 or lease.id.to_bytes(8, "big", signed=True) != key:
                 raise self._bad(f"lease {key.hex()} makes no sense")
             yield LeaseGrant(lease.id, lease.ttl)
 

@@ -132,7 +132,8 @@ class Layout:
             self._branches.append(_Branch())
         branch = self._branches[level]
         size = ELEMENT_BYTES + len(first)
-        if branch.children and branch.size + size > PAGE_BYTES:
+        # Two at least, however long their keys: else no level would be narrower than the one below.
+        if len(branch.children) > 1 and branch.size + size > PAGE_BYTES:
             self._close_branch(level)
             branch = self._branches[level]
         branch.children.append((first, page))

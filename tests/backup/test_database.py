@@ -113,3 +113,9 @@ def test_a_branch_that_names_itself(tmp_path: Path) -> None:
     data[page * PAGE_BYTES + 24 : page * PAGE_BYTES + 32] = page.to_bytes(8, "little")
     with pytest.raises(BadDatabase, match="too deep"):
         read(save(tmp_path / "db", bytes(data)))
+
+
+@pytest.mark.parametrize("size", [2100, 5000, 32_000])
+def test_keys_of_which_a_page_holds_no_two(size, tmp_path):
+    entries = [(b"%02d" % number + bytes(size), b"x") for number in range(9)]
+    assert read(save(tmp_path / "db", written({b"authUsers": entries}))) == {b"authUsers": entries}

@@ -405,3 +405,15 @@ def test_pieces_do_not_depend_on_how_they_are_cut() -> None:
     assert whole.state_digest() == cut.state_digest()
     assert history(whole) == history(cut)
     assert hash_of(whole) == hash_of(cut)
+
+
+async def test_a_long_key_and_leases_of_any_id(tmp_path):
+    store, ids = Store(), (-(2**63), -1, 1, 2**63 - 1)
+    for id_ in ids:
+        store.apply(LeaseGrant(id_, 60))
+        store.apply(Put(b"%d" % id_ + bytes(70_000), b"1", id_))
+    config = config_of("n1", tmp_path / "n1")
+    restored(save(tmp_path / "backup.db", await backup(store)), config)
+    new = start(config).store
+    assert hash_of(new) == hash_of(store)
+    assert {each.id: each.keys for each in new.leases} == {e.id: e.keys for e in store.leases}
