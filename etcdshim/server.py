@@ -19,6 +19,7 @@ import uvloop
 
 from etcdshim.accounts.options import BadTokenOption, tokens_of
 from etcdshim.accounts.passwords import Passwords
+from etcdshim.api.alarms import kind_name
 from etcdshim.api.maintenance import STORAGE_VERSION, VERSION
 from etcdshim.api.services import Services
 from etcdshim.auto_compaction import compact_by, schedule_of
@@ -44,7 +45,6 @@ from racos.errors import MemberRemoved, ShelfError, Unavailable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
-    AlarmKind,
     CodedValue,
     Command,
     Event,
@@ -212,7 +212,7 @@ class NodeHealth:
             self._node.range(Range(b"health"))
 
     def alarms(self) -> Sequence[str]:
-        return [AlarmKind(alarm.kind).name for alarm in self._node.impairing_alarms()]
+        return [kind_name(alarm) for alarm in self._node.impairing_alarms()]
 
     def versions(self) -> Mapping[str, str]:
         return {

@@ -40,6 +40,7 @@ log = logging.getLogger(__name__)
 
 _EVERYTHING = Permission(PermissionKind.READWRITE, b"", b"\0")  # what the role root may
 _KINDS = frozenset(map(int, PermissionKind))
+_NAME_TOLD_MAX = 200  # characters in the log
 
 
 def _has_keys(key: bytes, range_end: bytes) -> bool:
@@ -48,7 +49,7 @@ def _has_keys(key: bytes, range_end: bytes) -> bool:
 
 
 def _refused(user: str) -> GrpcError:
-    log.warning("auth.refused user=%r", user)
+    log.warning("auth.refused user=%r", user[:_NAME_TOLD_MAX])  # anybody may send megabytes
     return Refusal.AUTH_FAILED.error()
 
 

@@ -33,7 +33,7 @@ from etcdshim.rpc.unary import UnaryCall
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.errors import UserEmpty
 from racos.node.settings.flags import parse_seconds
-from tests.etcdshim.fakes import FakeCall, FakeStream, Server
+from tests.etcdshim.fakes import FakeCall, FakeStream, Server, make_server
 
 PASSWORD = "pw"
 DENIED = "etcdserver: permission denied"
@@ -621,3 +621,19 @@ def test_what_cannot_be_a_key_is_said_at_the_start(tmp_path: Path) -> None:
     ):
         with pytest.raises(BadTokenOption, match=what):
             tokens_of(text, 300, parse_seconds)
+
+
+async def test_a_refused_name_does_not_fill_the_log(caplog):
+    server = make_server()
+    for path, request in (
+        ("UserAdd", pb.AuthUserAddRequest(name="root", password="p")),
+        ("UserGrantRole", pb.AuthUserGrantRoleRequest(user="root", role="root")),
+        ("AuthEnable", pb.AuthEnableRequest()),
+    ):
+        await server.call(f"/etcdserverpb.Auth/{path}", request)
+    with pytest.raises(GrpcError):
+        await server.call(
+            "/etcdserverpb.Auth/Authenticate", pb.AuthenticateRequest(name="n" * 9999)
+        )
+    assert "auth.refused user='nnn" in caplog.text
+    assert len(caplog.text) < 1000

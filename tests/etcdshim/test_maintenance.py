@@ -360,3 +360,14 @@ async def test_a_downgrade_is_refused_with_the_way_that_there_is() -> None:
     code, text = await refused(server, f"{MAINTENANCE}Downgrade", request)
     assert code == 9
     assert "save a snapshot" in text
+
+
+@pytest.mark.parametrize("kind", [77, -1])
+async def test_an_alarm_of_an_unknown_kind_is_kept_and_told_by_its_number(kind):
+    server = make_server()
+    assert await alarm(server, ON, 7, kind) == [(7, kind)]
+    assert await alarm(server, GET, kind=kind) == [(7, kind)]
+    status = await server.call(f"{MAINTENANCE}Status", pb.StatusRequest())
+    assert list(status.errors) == [f"memberID:7 alarm:{kind} "]
+    assert await alarm(server, OFF, 7, kind) == [(7, kind)]
+    assert await alarm(server, GET) == []
