@@ -73,7 +73,7 @@ from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
 from racos.node.monitoring.statistics import Statistics
 from racos.node.peers.wire import Hello, WireError
 from racos.node.ports import Options, World
-from racos.node.requests.batcher import Replies, Reply
+from racos.node.requests.batcher import Limits, Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import (
@@ -89,6 +89,7 @@ from racos.storage.identity import DirectoryLock, IdentityError
 from racos.storage.index import Index
 from racos.storage.log import Damaged, GroupCommit, LogError
 from racos.storage.record import SEGMENT_HEADER_BYTES
+from racos.transport.frame import FRAME_BYTES_MAX, LENGTH_MAX
 from racos.transport.tcp import Mesh
 
 T = TypeVar("T")
@@ -158,6 +159,8 @@ class Node:
 
     def _make_mesh(self) -> Mesh:
         identity = self.identity
+        # One frame may have all own batches, as after a broken connection.
+        room = max(FRAME_BYTES_MAX, 2 * Limits().under_way_bytes(self.config.max_request_bytes))
         return Mesh(
             lane=identity.lane,
             cluster_id=identity.cluster_id,
@@ -176,6 +179,8 @@ class Node:
             on_question=self._answer,
             advertise=identity.members[identity.lane].peer_urls,
             window=ROUNDS_MAX,
+            queue_bytes_max=min(room, LENGTH_MAX),
+            frame_bytes_max=room,
             tls=open_credentials(
                 self.config.peer_tls,
                 "peers",

@@ -206,8 +206,8 @@ class Operation(_message.Message):
     range: Range
     put: Put
     delete_range: DeleteRange
-    txn: Txn
-    def __init__(self, range: _Optional[_Union[Range, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., delete_range: _Optional[_Union[DeleteRange, _Mapping]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ...) -> None: ...
+    txn: bytes
+    def __init__(self, range: _Optional[_Union[Range, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., delete_range: _Optional[_Union[DeleteRange, _Mapping]] = ..., txn: _Optional[bytes] = ...) -> None: ...
 
 class Compact(_message.Message):
     __slots__ = ("revision", "physical")

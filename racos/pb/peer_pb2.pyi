@@ -284,26 +284,32 @@ class Behind(_message.Message):
     def __init__(self, floor: _Optional[int] = ...) -> None: ...
 
 class StateRequest(_message.Message):
-    __slots__ = ("number", "after")
+    __slots__ = ("number", "after", "have")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    HAVE_FIELD_NUMBER: _ClassVar[int]
     number: int
     after: bytes
-    def __init__(self, number: _Optional[int] = ..., after: _Optional[bytes] = ...) -> None: ...
+    have: int
+    def __init__(self, number: _Optional[int] = ..., after: _Optional[bytes] = ..., have: _Optional[int] = ...) -> None: ...
 
 class StateChunk(_message.Message):
-    __slots__ = ("number", "frontier", "last", "keys", "values")
+    __slots__ = ("number", "frontier", "last", "keys", "values", "whole", "offset")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     FRONTIER_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
+    WHOLE_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
     number: int
     frontier: int
     last: bool
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     values: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, number: _Optional[int] = ..., frontier: _Optional[int] = ..., last: _Optional[bool] = ..., keys: _Optional[_Iterable[bytes]] = ..., values: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    whole: int
+    offset: int
+    def __init__(self, number: _Optional[int] = ..., frontier: _Optional[int] = ..., last: _Optional[bool] = ..., keys: _Optional[_Iterable[bytes]] = ..., values: _Optional[_Iterable[bytes]] = ..., whole: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
 
 class Sample(_message.Message):
     __slots__ = ("position", "state", "past", "asks")

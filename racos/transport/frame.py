@@ -17,9 +17,19 @@ from crc32c import crc32c
 
 from racos.buffers import Buffer, unwritten
 
-__all__ = ["FRAME_BYTES_MAX", "HEAD_BYTES", "Buffer", "Decoder", "Frame", "FrameError", "encode"]
+__all__ = [
+    "FRAME_BYTES_MAX",
+    "HEAD_BYTES",
+    "LENGTH_MAX",
+    "Buffer",
+    "Decoder",
+    "Frame",
+    "FrameError",
+    "encode",
+]
 
-FRAME_BYTES_MAX = 64 << 20
+FRAME_BYTES_MAX = 64 << 20  # unless larger requests are allowed
+LENGTH_MAX = (1 << 32) - 1  # that a head can name
 
 # magic, CRC of the rest of the head, CRC of the body, body length, header length, blob count
 _HEAD = struct.Struct("<IIIIII")

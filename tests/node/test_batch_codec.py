@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import given, settings
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from racos.erasure.codec import Codec
@@ -14,13 +14,16 @@ from racos.mvcc.command import (
     Command,
     CompareTarget,
     LeaseGrant,
+    Load,
     Many,
     Put,
     Puts,
     Swaps,
     Txn,
     Value,
+    unsigned,
 )
+from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.swaps import txn_of
 from racos.node.fragments.local import fragment_digests
 from racos.node.requests import plain_puts, plain_swaps
@@ -32,6 +35,7 @@ from racos.node.requests.batch_codec import (
     plain_values,
     unpack,
 )
+from racos.node.requests.batcher import size_of
 from racos.pb import batch_pb2 as pb
 from tests.node.commands import commands
 
@@ -208,3 +212,37 @@ def test_binding_again_after_a_null_slot_names_the_new_slot() -> None:
         assert isinstance(put, Put)
         assert isinstance(put.value, CodedValue)
         assert (put.value.round, put.value.lane) == (round_, 1)
+
+
+@given(commands, st.sampled_from((0, 50)))
+@settings(max_examples=300, deadline=None)
+def test_all_that_a_client_chooses_counts_for_the_size_of_a_batch(command, inline_limit):
+    def longer(part):
+        if isinstance(part, bytes | str):
+            return part and ("x" if isinstance(part, str) else b"x") * 10_000
+        if not isinstance(part, tuple):
+            return part
+        fields = map(longer, part)
+        return type(part)(*fields) if hasattr(part, "_fields") else tuple(fields)
+
+    assume(not isinstance(unsigned(command), Load | MemberCommand))  # the first is no client's
+    command = longer(command)
+    descriptor = BatchEncoder(CODEC, inline_limit).prepare([command]).payload.descriptor
+    assert len(descriptor) < size_of(command) + 5000
+
+
+def test_transactions_nested_deeper_than_protobuf_goes():
+    txn = Txn((), (Put(b"k", bytes(100)),))
+    for _ in range(60):
+        txn = Txn((), (Put(b"small"),), (txn, Txn(())))
+    encoder = BatchEncoder(CODEC, 50)
+    prepared = encoder.prepare([ByUser(txn, NOBODY)])
+    descriptor = prepared.payload.descriptor
+    assert decode(descriptor, 7, 2) == encoder.bind(prepared, 7, 2)
+    assert fragment_digests(descriptor, 0) == b"".join(prepared.values[0].fragment_digests)
+
+
+def test_a_nested_transaction_has_the_bytes_that_earlier_versions_wrote():
+    txn = Txn((), (Txn((), (Put(b"k", b"v"),)), Txn(())))
+    descriptor = BatchEncoder(CODEC, 50).prepare([txn]).payload.descriptor
+    assert descriptor.hex() == "0a141a12120c220a120812060a016b12017612022200"

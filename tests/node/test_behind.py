@@ -202,6 +202,20 @@ def test_the_one_that_is_behind_does_not_vote_below_the_jump() -> None:
     assert replica.window.value_at(replica.window.floor - 1) == -1
 
 
+def test_who_has_missed_a_batch_that_fits_into_no_frame_takes_the_state(monkeypatch):
+    monkeypatch.setattr("racos.node.log.history.TOLD_BYTES_MAX", 1000)
+    cluster = Cluster(3, 1, 2)
+    cluster.do(0, Put(b"before"))
+    cluster.crash(1)
+    cluster.do(0, Put(bytes(2000)))
+    overwrite(cluster, 3)
+    cluster.run(3.0)
+    cluster.start(1)
+    cluster.run(10.0, lambda: bool(cluster.installed) and caught_up(cluster))
+    assert cluster.installed == [1]
+    assert len(digests(cluster)) == 1
+
+
 def test_the_sender_may_die_in_the_middle() -> None:
     cluster = forgetful(5, 2, 3, part_bytes=100)
     with_one_far_behind(cluster)

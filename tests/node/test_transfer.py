@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -277,6 +278,40 @@ def test_who_has_been_sent_everything_makes_place(monkeypatch: pytest.MonkeyPatc
     for peer in range(1, state_transfer.SESSIONS_MAX + 3):
         assert sender.answer(peer, StateRequest(1, b""), 40) is not None
     sender.close()
+
+
+LONG = random.Random(1).randbytes(5000)
+
+
+def with_long_values(monkeypatch):
+    two = pair(monkeypatch)
+    for key in (b"r1", b"r2", b"zz"):
+        two.ahead.shelf.put(key, key + LONG)
+    return two
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_long_values_go_in_pieces_though_these_are_lost_or_come_again(monkeypatch, seed):
+    two, rng = with_long_values(monkeypatch), random.Random(seed)
+
+    def lost(_message):
+        if two.chunks:
+            two.behind.keeper.receiver.take(0, passed(rng.choice(two.chunks[-40:])))
+        return rng.random() < 0.03
+
+    two.lost = lost
+    assert two.run(60.0)
+    assert all(two.staged.get(key) == key + LONG for key in (b"r1", b"r2", b"zz"))
+    assert max(len(wire.encode([chunk])[0]) for chunk in two.chunks) < 1000
+
+
+def test_an_earlier_version_is_sent_whole_values(monkeypatch):
+    sender = with_long_values(monkeypatch).ahead.keeper.sender
+    found, after = {}, b""
+    while b"zz" not in found:
+        found.update(sender.answer(1, passed(StateRequest(1, after)), 40).entries)
+        after = max(found)
+    assert found[b"r1"] == b"r1" + LONG
 
 
 def test_no_state_is_given_while_a_batch_is_not_applied(monkeypatch: pytest.MonkeyPatch) -> None:

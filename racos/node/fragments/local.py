@@ -131,8 +131,9 @@ def _coded(commands: Iterable[pb.Command | pb.Operation]) -> Iterator[pb.CodedVa
             if command.put.HasField("coded"):
                 yield command.put.coded
         elif kind == "txn":
-            yield from _coded(command.txn.success)
-            yield from _coded(command.txn.failure)
+            txn = command.txn if isinstance(command, pb.Command) else pb.Txn.FromString(command.txn)
+            yield from _coded(txn.success)
+            yield from _coded(txn.failure)
         elif isinstance(command, pb.Command) and kind == "by_user":
             yield from _coded((command.by_user.command,))
         elif isinstance(command, pb.Command) and kind == "recode":

@@ -151,8 +151,8 @@ class Guests:
                 tell(peer, wire.Behind(max(1, self._generations.newest.start_position)))
                 return
             end = min(end, known[guest.generation].end_position)
-        if position < catalog.past.floor:
-            tell(peer, wire.Behind(catalog.past.floor))
+        if position < catalog.past.told_from:
+            tell(peer, wire.Behind(catalog.past.told_from))
         elif position < end:
             chunk = catalog.chunk(position, end)
             batches = tuple([each for each in chunk.batches if each[0] < end])

@@ -18,17 +18,20 @@ from racos.storage.log import Place
 # batches of a busy cluster, as a busy member takes a moment for each question.
 CHUNK_BYTES_MAX = 2 << 20
 CHUNK_BATCHES_MAX = 200
+# A larger batch may fit into no frame: a restore makes one of each revision, however large.
+TOLD_BYTES_MAX = 32 << 20
 
 
 class Past:
     """Decided batches by position, and the floor: everything from there on is known."""
 
-    __slots__ = ("_applied", "_batches", "_reading", "end", "floor")
+    __slots__ = ("_applied", "_batches", "_oversize_end", "_reading", "end", "floor")
 
     def __init__(self, reading: LogReader) -> None:
         self._reading = reading
         self._applied: list[int] = []  # positions of batches, ascending
         self._batches: dict[int, tuple[Place, bool]] = {}  # descriptor, whether it is coded
+        self._oversize_end = 0  # behind the last batch that is too large to be told
         self.floor = 0
         self.end = 0  # everything below is decided
 
@@ -36,6 +39,11 @@ class Past:
     def ones(self) -> list[int]:
         """Positions of the batches from the floor on, ascending; the others there are null."""
         return self._applied
+
+    @property
+    def told_from(self) -> int:
+        """Who is behind this position has to take the state."""
+        return max(self.floor, self._oversize_end)
 
     def begin(self, position: int) -> None:
         """All that is known begins here."""
@@ -48,6 +56,8 @@ class Past:
         self._applied.append(position)
         self._batches[position] = descriptor, coded
         self.end = position + 1
+        if descriptor.length > TOLD_BYTES_MAX:
+            self._oversize_end = self.end
 
     def moved(self, position: int, descriptor: Place) -> None:
         """The log has a batch's descriptor in another place, too; the newest is used."""

@@ -152,8 +152,8 @@ class Keeper:
 
     def serve(self, peer: int, position: int, frontier: int) -> None:
         """A peer is stuck at a slot that is decided here: history, if it is remembered."""
-        if position < self.catalog.past.floor:
-            self._send(peer, Behind(self.catalog.past.floor))
+        if position < self.catalog.past.told_from:
+            self._send(peer, Behind(self.catalog.past.told_from))
             return
         chunk = self.catalog.chunk(position, frontier)
         if chunk.end > position:

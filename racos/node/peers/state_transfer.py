@@ -31,6 +31,9 @@ from racos.node.log.writer import LogWriter
 from racos.node.peers.wire import Behind, StateChunk, StateRequest
 
 CHUNK_BYTES = 512 << 10
+# A value longer than so many chunks goes in pieces: the names of all keys that one revision deleted
+# are one value, and may fit into no frame.
+WHOLE_CHUNKS_MAX = 4
 SESSIONS_MAX = 2  # replicas that one sends its state to at a time
 IDLE_SECONDS = 10.0  # after which the sender gives its snapshot back
 PATIENCE_SECONDS = 0.3  # somebody may remember more
@@ -47,12 +50,21 @@ _OWN = (
 )  # about each replica itself
 
 
+class _Long(NamedTuple):
+    """An entry that goes in pieces; it is read once."""
+
+    after: bytes  # the key before it
+    key: bytes
+    value: bytes
+
+
 class Sending(NamedTuple):
     number: int
     frontier: int
     snapshot: Snapshot
     heard_at: float
     is_sent: bool = False  # the whole of it; the last part may still be asked for again
+    long: _Long | None = None
 
 
 class Sender:
@@ -89,11 +101,15 @@ class Sender:
             return StateChunk(request.number, 0, (), last=True)  # forgotten: it has to begin again
         self._sessions[peer] = session
         try:
-            chunk = self._chunk(session, request.after)
+            found = self._chunk(session, request)
         except Unreadable:  # named already; this replica has to be healed before it can help
             self.end(peer)
             return StateChunk(request.number, 0, (), last=True)
-        self._sessions[peer] = session._replace(heard_at=self.now, is_sent=chunk.last)
+        if isinstance(found, _Long):
+            long, chunk = found, self._piece(session, found, request.have or 0)
+        else:
+            long, chunk = None, found
+        self._sessions[peer] = session._replace(heard_at=self.now, is_sent=chunk.last, long=long)
         return chunk
 
     def _has_place(self) -> bool:
@@ -103,7 +119,10 @@ class Sender:
             self.end(next(sent, -1))
         return len(self._sessions) < SESSIONS_MAX
 
-    def _chunk(self, session: Sending, after: bytes) -> StateChunk:
+    def _chunk(self, session: Sending, request: StateRequest) -> StateChunk | _Long:
+        after = request.after
+        if session.long is not None and session.long.after == after:
+            return session.long
         found: list[tuple[bytes, bytes]] = []
         size = 0
         last = True
@@ -115,10 +134,23 @@ class Sender:
                 continue
             if key.startswith(entries.PREFIX):
                 value = self._portable(entries.position_of(key), value)
+            if len(value) > WHOLE_CHUNKS_MAX * self.part_bytes and request.have is not None:
+                if not found:
+                    return _Long(after, key, value)
+                last = False
+                break
             found.append((key, value))
             size += len(key) + len(value)
         self.sent_bytes += size
         return StateChunk(session.number, session.frontier, tuple(found), last=last)
+
+    def _piece(self, session: Sending, long: _Long, offset: int) -> StateChunk:
+        piece = long.value[offset : offset + self.part_bytes]
+        self.sent_bytes += len(piece)
+        entry = long.key, piece
+        return StateChunk(
+            session.number, session.frontier, (entry,), False, len(long.value), offset
+        )
 
     def _portable(self, position: int, data: bytes) -> bytes:
         """An entry for another replica: how often it is referred to, and its descriptor."""
@@ -161,6 +193,7 @@ class _Taking:
         "heard_at",
         "number",
         "peer",
+        "pieces",
         "reading",
         "replaces",
         "shelf",
@@ -178,10 +211,22 @@ class _Taking:
         self.reading = Reading()  # of what has come
         self.generations: Generations | None = None  # there; None: as here
         self.after = b""  # the last key that came
+        self.pieces = bytearray()  # of the next value
         self.frontier = 0
         self.heard_at = now
         self.asked_at = now
         self.complete: IndexStep | None = None  # the whole; None: more is to come
+
+
+def _joined(pieces: bytearray, chunk: StateChunk) -> StateChunk:
+    """Take its piece in; it has the whole entry then, or none yet."""
+    ((key, piece),) = chunk.entries
+    pieces += piece
+    if len(pieces) < chunk.whole:
+        return chunk._replace(entries=())
+    value = bytes(pieces)
+    pieces.clear()
+    return chunk._replace(entries=((key, value),))
 
 
 class Receiver:
@@ -261,7 +306,7 @@ class Receiver:
 
     def _ask(self, taking: _Taking) -> None:
         taking.asked_at = self.now
-        self._send(taking.peer, StateRequest(taking.number, taking.after))
+        self._send(taking.peer, StateRequest(taking.number, taking.after, len(taking.pieces)))
 
     def take(self, peer: int, chunk: StateChunk) -> None:
         """A part came. One that was not asked for, or comes twice, changes nothing."""
@@ -276,8 +321,12 @@ class Receiver:
         if taking.replaces is not None and chunk.frontier < taking.replaces:
             self._abandon("it is behind this one", avoid_seconds=0.0)
             return
+        if chunk.whole and chunk.offset != len(taking.pieces):
+            return
         taking.frontier = chunk.frontier
         taking.heard_at = self.now
+        if chunk.whole:
+            chunk = _joined(taking.pieces, chunk)
         taking.reading.add(chunk.entries)
         for key, value in chunk.entries:
             self.received_bytes += len(key) + len(value)

@@ -80,6 +80,7 @@ class StateRequest(NamedTuple):
 
     number: int
     after: bytes
+    have: int | None = None  # bytes of the next value; None: earlier versions take whole ones only
 
 
 class StateChunk(NamedTuple):
@@ -89,6 +90,8 @@ class StateChunk(NamedTuple):
     frontier: int  # 0: forgotten here, begin again
     entries: tuple[tuple[bytes, bytes], ...]  # ascending keys
     last: bool
+    whole: int = 0  # if not 0, the one entry has a piece of a value with so many bytes
+    offset: int = 0  # of that piece
 
 
 class Sample(NamedTuple):
@@ -273,12 +276,15 @@ def _add_behind(frame: pb.Frame, behind: Behind, _blobs: list[Buffer]) -> None:
 
 
 def _add_state_request(frame: pb.Frame, request: StateRequest, _blobs: list[Buffer]) -> None:
-    frame.state_request.number, frame.state_request.after = request
+    frame.state_request.number, frame.state_request.after, have = request
+    if have is not None:
+        frame.state_request.have = have
 
 
 def _add_state_chunk(frame: pb.Frame, chunk: StateChunk, _blobs: list[Buffer]) -> None:
     target = frame.state_chunk
     target.number, target.frontier, target.last = chunk.number, chunk.frontier, chunk.last
+    target.whole, target.offset = chunk.whole, chunk.offset
     target.keys.extend([key for key, _ in chunk.entries])
     target.values.extend([value for _, value in chunk.entries])
 
@@ -538,14 +544,17 @@ def _behind(behind: pb.Behind, _blobs: _Blobs, _total: int) -> list[Behind]:
 
 
 def _state_request(request: pb.StateRequest, _blobs: _Blobs, _total: int) -> list[StateRequest]:
-    return [StateRequest(request.number, request.after)]
+    have = request.have if request.HasField("have") else None
+    return [StateRequest(request.number, request.after, have)]
 
 
 def _state_chunk(chunk: pb.StateChunk, _blobs: _Blobs, _total: int) -> list[StateChunk]:
     if len(chunk.keys) != len(chunk.values) or any(map(ge, chunk.keys, chunk.keys[1:])):
         raise WireError("a part of a state without order")
     pairs = tuple(zip(chunk.keys, chunk.values, strict=True))
-    return [StateChunk(chunk.number, chunk.frontier, pairs, chunk.last)]
+    if chunk.whole and not (len(pairs) == 1 and 0 < len(pairs[0][1]) <= chunk.whole - chunk.offset):
+        raise WireError("a piece of a state that lies outside its value")
+    return [StateChunk(chunk.number, chunk.frontier, pairs, chunk.last, chunk.whole, chunk.offset)]
 
 
 # In the order in which a frame's messages are taken up: first those that have blobs.

@@ -270,7 +270,9 @@ class BatchEncoder:
                 setattr(target.range, field, value)
             target.range.SetInParent()
         else:
-            self._add_txn(target.txn, operation, values, fragments)
+            nested = pb.Txn()
+            self._add_txn(nested, operation, values, fragments)
+            target.txn = nested.SerializeToString()
 
 
 def _add_delete(target: pb.DeleteRange, command: DeleteRange) -> None:
@@ -513,7 +515,7 @@ def _operation(operation: pb.Operation, namer: _Namer) -> Operation:
     if kind == "put":
         return _put(operation.put, namer)
     if kind == "txn":
-        return _txn(operation.txn, namer)
+        return _txn(pb.Txn.FromString(operation.txn), namer)
     if kind == "delete_range":
         return _delete(operation.delete_range)
     return Range(*[getattr(operation.range, field) for field in Range._fields])

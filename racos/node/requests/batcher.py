@@ -13,7 +13,15 @@ from math import inf
 from typing import NamedTuple, Protocol, cast, runtime_checkable
 
 from racos.errors import RequestTimedOut, TooManyRequests
-from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
+from racos.mvcc.command import (
+    ByUser,
+    Command,
+    LeaseRenew,
+    Put,
+    Recode,
+    Result,
+    Txn,
+)
 from racos.node.requests.batch_codec import BatchEncoder, Prepared
 from racos.node.requests.pacing import Pacing, Patience
 
@@ -61,6 +69,10 @@ class Limits(NamedTuple):
     waiting_bytes: int = 256 << 20
     request_seconds: float = 7.0  # etcd: 5 s + 2 election timeouts
     patience: Patience = Patience()
+
+    def under_way_bytes(self, request_bytes: int) -> int:
+        """What the own batches may come to at a time, if requests have up to that size."""
+        return self.in_flight * (self.batch_bytes + request_bytes)
 
 
 class Pending(NamedTuple):
@@ -276,16 +288,25 @@ def _fail(reply: Reply, error: Exception) -> None:
 
 
 def size_of(command: Command) -> int:
-    """Roughly the bytes a command brings into a batch."""
+    """Roughly the bytes a command brings into a batch. All that a client chooses counts: a batch
+    that is far larger than it seems fits into no frame."""
     if isinstance(command, Put):
         return _PUT_BYTES + len(command.key) + len(command.value)
     if isinstance(command, Txn):
-        return 64 + sum(
-            size_of(each) if isinstance(each, Put | Txn) else 64
-            for each in (*command.success, *command.failure)
-        )
+        size = 64
+        for each in command.success + command.failure:
+            if isinstance(each, Put | Txn):
+                size += size_of(each)
+            else:
+                size += 64 + len(each.key) + len(each.range_end)
+        for _, _, key, operand, range_end in command.compare:
+            size += 16 + len(key) + len(range_end)
+            size += len(operand) if isinstance(operand, bytes) else 0
+        return size
     if isinstance(command, ByUser):
-        return 32 + size_of(command.command)
+        return 32 + len(command.caller.user) + size_of(command.command)
     if isinstance(command, Recode):
         return 64 + sum([32 + len(key) + len(value) for _, key, value in command.values])
-    return 64 + 8 * len(command.ids) if isinstance(command, LeaseRenew) else 64
+    if isinstance(command, LeaseRenew):
+        return 64 + 8 * len(command.ids)
+    return 64 + sum([len(field) for field in command if isinstance(field, bytes | str)])

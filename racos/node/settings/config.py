@@ -56,6 +56,7 @@ PROGRESS_SECONDS_MIN = 0.1
 AUTH_TOKEN_SECONDS = 300
 BCRYPT_COST = 10
 QUOTA_BYTES = 2 * 1024**3
+REQUEST_BYTES_MAX = 1000 << 20  # a record of the log holds 1 GiB
 INLINE_LIMIT_MAX = 1024**2  # bytes; whole values weigh on every message that tells of them
 
 _CLIENT_LISTENERS = ("listen-client-urls", "listen-client-http-urls", "listen-metrics-urls")
@@ -207,7 +208,7 @@ def _configure(given: Given) -> NodeConfig:
         initial_cluster_token=given.text("initial-cluster-token"),
         force_new_cluster=given.truth("force-new-cluster"),
         quota_backend_bytes=_quota(given.number("quota-backend-bytes")),
-        max_request_bytes=given.number("max-request-bytes"),
+        max_request_bytes=min(given.number("max-request-bytes"), REQUEST_BYTES_MAX),
         max_txn_ops=given.number("max-txn-ops"),
         grpc_gateway=given.truth("enable-grpc-gateway"),
         cors=given.words("cors") or ("*",),
