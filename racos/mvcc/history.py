@@ -116,7 +116,10 @@ class History:
         self.extend_to(revision)
         assert self._saved < revision == self.newest
         last = self._recent[-1]
-        self._recent[-1] = [*(last if isinstance(last, list) else [last]), event]
+        if isinstance(last, list) and last:  # an empty one may stand for several revisions
+            last.append(event)
+        else:
+            self._recent[-1] = [last, event] if last else [event]
 
     def extend_to(self, revision: int) -> None:
         """Record that nothing happened up to `revision`, as far as it is not recorded."""

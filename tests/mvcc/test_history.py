@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import random
+import time
 
 import pytest
 
 from racos.mvcc.bounds import bounds_of
-from racos.mvcc.command import Compact, DeleteRange, Put, Range, Txn
+from racos.mvcc.command import Compact, DeleteRange, KeyValue, Load, Put, Range, Txn
 from racos.mvcc.encoding import CHANGES, LIVE, PAST, after, changes_key
 from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.store import Store
@@ -153,3 +154,15 @@ def test_a_hole_between_small_entries_is_named_too():
     store.shelf.delete(changes_key(4))
     with pytest.raises(Inconsistent, match="history of revision 4: nothing says what changed"):
         list(Store(store.shelf).history(2, 5, (b"x", b"y")))
+
+
+def test_loading_a_large_revision_does_not_copy_its_changes_for_each_of_them():
+    def seconds(count):
+        versions = tuple(KeyValue(b"%06d" % number, 5, 5, 1, b"", 0) for number in range(count))
+        store, begun = Store(), time.process_time()
+        store.apply(Load(versions, revision=7))
+        taken = time.process_time() - begun
+        assert [len(events) for _, events in store.history(2, 7)] == [0, 0, 0, count, 0, 0]
+        return taken
+
+    assert seconds(80_000) < 4 * 20 * seconds(4000)
