@@ -155,7 +155,7 @@ def _meta(facts: Facts) -> Iterator[tuple[bytes, bytes]]:
     yield b"consistent_index", _NUMBER.pack(facts.applied_index)
     yield b"term", _NUMBER.pack(facts.term)
     yield b"confState", _json({"voters": [m.id for m in facts.members], "auto_leave": False})
-    if facts.compact_revision > 0:
+    if facts.compact_revision >= 0:
         revision = revision_key(facts.compact_revision, 0, False)
         yield b"scheduledCompactRev", revision
         yield b"finishedCompactRev", revision

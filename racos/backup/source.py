@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeVar
 from google.protobuf.message import DecodeError, Message
 
 from racos.backup.accounts import accounts_in
-from racos.backup.contents import KEYS
+from racos.backup.contents import KEYS, revision_key
 from racos.backup.kind import HEAD_BYTES, not_a_backup
 from racos.backup.reader import BadDatabase, Database
 from racos.mvcc.auth.commands import Accounts
@@ -169,6 +169,8 @@ class Source:
 
     def _revision_in(self, meta: dict[bytes, bytes], name: bytes) -> int:
         key = meta.get(name)
+        if key == revision_key(0, 0, False):  # nothing is written at 0, but one can compact there
+            return 0
         return -1 if key is None else self._parse_revision(key)[0]
 
     def _parse_revision(self, key: bytes) -> tuple[int, bool]:

@@ -417,3 +417,13 @@ async def test_a_long_key_and_leases_of_any_id(tmp_path):
     new = start(config).store
     assert hash_of(new) == hash_of(store)
     assert {each.id: each.keys for each in new.leases} == {e.id: e.keys for e in store.leases}
+
+
+async def test_a_store_that_was_compacted_at_zero(tmp_path):
+    store = Store()
+    for command in (Put(b"a", b"1"), Compact(0), Put(b"a", b"2")):
+        store.apply(command)
+    config = config_of("n1", tmp_path / "n1")
+    restored(save(tmp_path / "backup.db", await backup(store)), config)
+    new = start(config).store
+    assert (new.compact_revision, history(new)) == (0, history(store))
