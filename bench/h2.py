@@ -487,7 +487,7 @@ async def connect(endpoint: str, paths: tuple[str, ...], timeout: float) -> Conn
     """
     scheme, _, place = endpoint.rpartition("://")
     host, _, port = place.rpartition(":")
-    if not host or not port.isdigit():
+    if not host or not port.isdecimal() or int(port) > 0xFFFF:
         raise ConnectionError(f"{endpoint!r} is no endpoint: want HOST:PORT")
     loop = asyncio.get_running_loop()
     try:
@@ -501,7 +501,7 @@ async def connect(endpoint: str, paths: tuple[str, ...], timeout: float) -> Conn
                 )
             except ssl.SSLError as error:
                 raise ConnectionError(f"{endpoint}: the server {explain(error)}") from error
-            except (OSError, TlsFileError) as error:
+            except (OSError, UnicodeError, TlsFileError) as error:
                 raise ConnectionError(f"{endpoint}: cannot connect: {error}") from error
             try:
                 await connection.ready

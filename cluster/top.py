@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from http.client import HTTPException
 from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, TypeAlias
 
 import typer
@@ -110,7 +111,7 @@ class Watch:
                 url, timeout=_ANSWER_SECONDS, context=self._context
             ) as answer:
                 return read_sample(time.monotonic(), answer.read().decode())
-        except OSError:
+        except (OSError, UnicodeError, HTTPException):  # a mistyped address; not a member
             return None
 
 

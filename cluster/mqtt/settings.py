@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Self
 from urllib.parse import unquote, urlsplit
 
+from racos.hosts import check_host
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
 
@@ -54,7 +55,8 @@ class Broker(NamedTuple):
         try:
             parts = urlsplit(url)
             port = parts.port
-        except ValueError:
+            check_host(parts.hostname or "")
+        except (ValueError, OSError):
             raise ClusterError(wrong) from None
         rest = parts.path.strip("/") or parts.query or parts.fragment
         if parts.scheme not in _PORTS or not parts.hostname or rest or port == 0:

@@ -116,10 +116,12 @@ class History:
         self.extend_to(revision)
         assert self._saved < revision == self.newest
         last = self._recent[-1]
-        if isinstance(last, list) and last:  # an empty one may stand for several revisions
+        if not isinstance(last, list):
+            self._recent[-1] = [last, event]
+        elif last:
             last.append(event)
-        else:
-            self._recent[-1] = [last, event] if last else [event]
+        else:  # that list may stand for several revisions
+            self._recent[-1] = [event]
 
     def extend_to(self, revision: int) -> None:
         """Record that nothing happened up to `revision`, as far as it is not recorded."""

@@ -39,7 +39,7 @@ async def _is_at(address: str, names: Iterable[str]) -> bool:
         if not name.startswith("*"):
             try:
                 entries = await loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-            except OSError:
+            except (OSError, UnicodeError):  # the second: nobody can have that name
                 continue
             if any(entry[4][0] == address for entry in entries):
                 return True

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from racos.hosts import check_host
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
@@ -18,6 +19,7 @@ async def ask(url: str, own_urls: Sequence[str], tls: Credentials | None) -> byt
     """What the member at `url` tells one that is reached at `own_urls`. Raises Refused, TlsError,
     FrameError or OSError."""
     address = parse_url(url)
+    check_host(address.host)
     asking = Asking(own_urls)
     protocol: asyncio.BaseProtocol = asking
     if address.is_secure:

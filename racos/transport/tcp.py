@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from racos.hosts import check_host
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -341,6 +342,7 @@ class Mesh:
         self, peer: Peer, way: int, address: Address, first: Outgoing | None
     ) -> Outgoing:
         """A connection whose handshakes have begun. Raises OSError."""
+        check_host(address.host)
         joins = Joining(first.token, way) if first else None
         but_from = first.leaves_from if first else ""
         outgoing = Outgoing(self._own, peer.lane, self._outgoing_lost, joins, but_from)

@@ -28,6 +28,7 @@ def refusal(capsys: pytest.CaptureFixture[str], *options: str) -> str:
         "mqtt://",
         "mqtt://host:port",
         "mqtt://host:99999",
+        "mqtt://127.0..1",
         "mqtt://host/path",
         "mqtt://[::1",
     ],

@@ -127,6 +127,18 @@ async def test_three_nodes_exchange_frames_both_ways(cluster: Cluster) -> None:
         assert node.events == [("up", lane) for _, lane in node.events]
 
 
+@pytest.mark.parametrize("host", ["127.0..1", "a" * 64 + ".localhost"])
+async def test_a_mistyped_host_is_named_and_the_next_address_is_tried(cluster, caplog, host):
+    ports, wrong = free_ports(2), f"http://{host}:1"
+    with caplog.at_level(logging.INFO):
+        await cluster.add(Node(1, ports))
+        node = await cluster.add(Node(0, ports, peers={1: [wrong, f"http://127.0.0.1:{ports[1]}"]}))
+        await node.wait_up(1)
+    assert f"address={host}:1 is no name of a host" in caplog.text
+    with pytest.raises(OSError, match="is no name of a host"):
+        await ask(wrong, [], None)
+
+
 async def test_a_lost_peer_is_noticed_at_once_and_found_again(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
