@@ -351,10 +351,10 @@ class History:
         if self.newest - revision > count:
             return True
         start = revision + 1 - self._first_recent
-        if start < 0:
-            return any(islice(self.changes_since(revision), count, count + 1))
-        entries = self._recent[start:]
-        return sum([len(each) if isinstance(each, list) else 1 for each in entries]) > count
+        recent = self._recent[max(start, 0) :]
+        if sum([len(each) if isinstance(each, list) else 1 for each in recent]) > count:
+            return True
+        return start < 0 and any(islice(self.changes_since(revision), count, count + 1))
 
     def _read(self, revision: int, names: Sequence[tuple[bool, bytes]]) -> Sequence[Event]:
         """Events of a revision that is not in memory any more: all that it has of these keys.

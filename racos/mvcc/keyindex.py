@@ -134,8 +134,9 @@ class KeyIndex:
         leases: Sequence[int],
         new: Container[bytes] = (),
     ) -> tuple[list[Written], list[Moved]]:
-        """Carry out puts, each by a revision of its own; these ascend. The shelf is not asked for
-        keys that are known to be `new`, that is, not live.
+        """Carry out puts, each by a revision of its own, and these ascend; or of keys that differ,
+        as all that one revision does. The shelf is not asked for keys that are known to be `new`,
+        that is, not live.
 
         Also returns which keys have another lease than before. This is the hot path: for
         each put hardly anything is called, and nothing made but what is kept. So what `past_key`
@@ -416,6 +417,12 @@ class KeyIndex:
             kv = self.get(key)
             return [] if kv is None else [kv]
         return self.slice(*self.order.span(key, range_end))[:]
+
+    def has_more_past(self, key: bytes, range_end: bytes, count: int) -> bool:
+        """Whether a range with an end has more past versions than so many."""
+        self.settle()
+        past = self._shelf.keys(past_bound(key), _past_end(range_end))
+        return any(islice(past, count, count + 1))
 
     def scan(self, key: bytes, range_end: bytes, revision: int) -> list[KeyValue]:
         """The range as it was at an old `revision`, in key order; O(versions in range)."""

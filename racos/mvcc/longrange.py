@@ -13,7 +13,7 @@ from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
-from racos.mvcc.rewind import rewind
+from racos.mvcc.rewind import is_scanned, rewind
 from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
 
@@ -34,7 +34,9 @@ def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
     start, stop = fetch_window(request, first, last)
     if stop - start > KEYS_PER_STEP:
         return True
-    return at > 0 and history.has_more_changes(at, KEYS_PER_STEP)
+    if not (at and history.has_more_changes(at, KEYS_PER_STEP)):
+        return False
+    return not is_scanned(index, history, request, at)
 
 
 def evaluate_in_steps(

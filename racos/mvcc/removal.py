@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
-from itertools import repeat
-from operator import add
+from itertools import groupby, repeat
+from operator import add, itemgetter
 from typing import Final
 
 from racos.mvcc.burial import Burial
@@ -135,14 +135,16 @@ class Removal:
         self._records += records
         self._gone.update(dict.fromkeys(map(add, repeat(LIVE), names)))
         self.changes += zip(names, repeat(None), records, strict=False)
+        entries: list[bytes] = []
         leases = [fields[3] for fields in map(record_fields, records)]
-        for lease in set(leases):
+        # Keys of one lease often follow each other; but each may as well have its own.
+        for lease, run in groupby(zip(leases, names, strict=True), key=itemgetter(0)):
             if lease in self._leases:  # what came from elsewhere may name one that does not exist
-                held = [name for name, its in zip(names, leases, strict=True) if its == lease]
+                held = list(map(itemgetter(1), run))
                 self._held.setdefault(lease, []).extend(held)
-                entries = list(map(add, repeat(attached_key(lease, b"")), held))
-                self._gone.update(dict.fromkeys(entries))
-                self._released += hash_all(entries, repeat(b""))
+                entries += map(add, repeat(attached_key(lease, b"")), held)
+        self._gone.update(dict.fromkeys(entries))
+        self._released += hash_all(entries, repeat(b""))
 
 
 def _in_range(index: KeyIndex, key: bytes, range_end: bytes) -> Iterator[list[bytes] | None]:

@@ -24,6 +24,8 @@ from racos.mvcc.order import FROM_KEY
 from racos.mvcc.steps import Steps
 
 _CHANGES_PER_KEY: Final = 4  # to pass so many costs less than to scan one key of the range
+_FEW: Final = 64  # keys, or changes
+_FEW_VERSIONS: Final = 256
 
 
 class RewoundRange:
@@ -98,6 +100,16 @@ class RewoundRange:
         return self._index.fetch_at(self.names(start, stop), self._revision, self.gone)
 
 
+def is_scanned(index: KeyIndex, history: History, request: Range, revision: int) -> bool:
+    """Whether the range is so small, its past included, that a scan is the shorter way."""
+    first, last = index.order.span(request.key, request.range_end)
+    return (
+        last - first <= _FEW
+        and history.has_more_changes(revision, _FEW)
+        and not index.has_more_past(request.key, request.range_end, _FEW_VERSIONS)
+    )
+
+
 def rewind(
     index: KeyIndex, history: History, request: Range, revision: int, changes_per_step: int
 ) -> Steps[RewoundRange | None]:
@@ -105,7 +117,7 @@ def rewind(
     shorter way; so this ends, however much is written between the steps."""
     first, last = index.order.span(request.key, request.range_end)
     changes_max = changes_per_step + _CHANGES_PER_KEY * (last - first)
-    if history.newest - revision > changes_max:
+    if history.newest - revision > changes_max or is_scanned(index, history, request, revision):
         return None
     past = RewoundRange(index, request.key, request.range_end, revision)
     changes, undone = history.changes_since(revision), 0

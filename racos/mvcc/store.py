@@ -7,6 +7,7 @@ reads a clock, a random number or the order of a set; a refused command is refus
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import compress
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
@@ -63,6 +64,7 @@ from racos.mvcc.encoding import (
     Counters,
     after,
     decode_counters,
+    decode_record,
     encode_counters,
 )
 from racos.mvcc.errors import Compacted, FutureRevision, LeaseExists, LeaseNotFound, StoreError
@@ -93,6 +95,7 @@ from racos.mvcc.txn import (
     leaves_of,
     names_ranges,
     orders_values,
+    plain_puts_of,
     values_needed,
 )
 from racos.mvcc.usage import Usage
@@ -570,6 +573,9 @@ class Store:
         prepared: Preparation | None,
     ) -> TxnResult | None:
         path = (prepared and prepared.path) or choose_path(self._index, txn, loaded)
+        if len(path.operations) > 1 and (puts := plain_puts_of(path)):
+            done = self._put_together(puts, want_result)
+            return TxnResult(self.revision, path.succeeded, done) if want_result else None
         leaves = leaves_of(path)
         check_operations(leaves, self._index, self.leases, self.revision, self.compact_revision)
         removals, reads = (prepared.removals, prepared.reads) if prepared else (None, [])
@@ -578,6 +584,27 @@ class Store:
         self.txns += 1
         self._commit(run)
         return TxnResult(self.revision, path.succeeded, responses) if want_result else None
+
+    def _put_together(self, puts: Sequence[Put], want_result: bool) -> tuple[PutResult, ...]:
+        """A transaction that has these and nothing else."""
+        keys, values, leases, wanted, *_ = zip(*puts, strict=True)
+        for put in compress(puts, leases):
+            check_lease(put, self.leases)
+        revision = self.revision + 1
+        done, moved = self._index.put_all(Puts(keys, values), [revision] * len(puts), leases)
+        for key, held, lease in moved:
+            self.leases.move(key, held, lease)
+        self._history.append([*done])
+        self.revision = revision
+        self.puts += len(puts)
+        self.txns += 1
+        if not want_result:
+            return ()
+        bare = PutResult(revision, None)
+        return tuple(
+            PutResult(revision, decode_record(key, before)) if is_wanted and before else bare
+            for is_wanted, (key, _, before) in zip(wanted, done, strict=True)
+        )
 
     def _apply_compact(self, request: Compact, want_result: bool) -> CompactResult | None:
         if request.revision <= self.compact_revision:

@@ -1,4 +1,4 @@
-"""What a put does to the index that is in a transaction, or has more to it than a plain value.
+"""What a put does to the index that is among other operations, or has more to it than a value.
 
 All others are done many at a time (`KeyIndex.put_all`).
 """

@@ -19,6 +19,7 @@ from racos.mvcc.command import (
     CompareResult,
     CompareTarget,
     DeleteRange,
+    LeaseGrant,
     Put,
     Puts,
     Range,
@@ -372,3 +373,30 @@ def test_a_watcher_that_passes_many_large_transactions(recent_bytes):
     piece, lines = counted(read_history(store, [watcher], store.revision, Limits()))
     assert [each.event.kv.key for each in piece.events[watcher]] == [b"watched"]
     assert lines < 1.5 * LINES_MAX
+
+
+def test_a_deletion_of_keys_that_have_a_lease_each_costs_little_more_than_with_one_for_all():
+    def lines_with(leases):
+        store = Store()
+        for number in range(leases):
+            store.apply(LeaseGrant(1 + number, 60))
+        for number, key in enumerate(names(2000)):
+            store.apply(Put(key, lease=1 + number % leases))
+        deletion, lines = applied(store, DeleteRange(b"pods/", b"pods0"))
+        assert deletion.deleted == 2000
+        assert not any(lease.keys for lease in store.leases)
+        return lines
+
+    assert lines_with(2000) < lines_with(1) + LINES_MAX
+
+
+def test_a_few_keys_at_an_old_revision_cost_no_more_for_what_happened_to_others():
+    store = filled()
+    request = Range(b"pods/0000", b"pods/0001", revision=store.revision)
+    expected = store.range(request)
+    for _ in range(5):
+        store.apply(Txn((), tuple(map(Put, names(100)))))
+    store.apply(DeleteRange(b"pods/00003"))
+    page, lines = served(store, request)
+    assert page == expected._replace(revision=store.revision)
+    assert lines < 1500

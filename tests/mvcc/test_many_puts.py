@@ -179,3 +179,36 @@ def test_once_callers_are_asked_who_they_are_nobody_puts_without_saying() -> Non
     (refused,) = store.swap_all(Swaps([b"a"], [0], [b"1"], [0], [True]), want_results=True)
     assert isinstance(refused, UserEmpty)
     assert store.revision == 1
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_transaction_of_puts_leaves_what_it_leaves_inside_another(seed):
+    rng = random.Random(seed)
+    referred = Counter(), Counter()
+    flat = Store(None, noting(referred[0]), cache_bytes=1000, recent_bytes=20_000)
+    nested = Store(None, noting(referred[1]))
+    for store in (flat, nested):
+        store.apply(LeaseGrant(8, 60))
+    for _ in range(150):
+        keys = rng.choice((rng.sample, lambda keys, k: rng.choices(keys, k=k)))
+        puts = tuple(
+            Put(
+                key,
+                some_value(rng),
+                rng.choice((0, 0, 0, 7, 8)),
+                *[rng.random() < share for share in (0.2, 0.02, 0.02)],
+            )
+            for key in keys(KEYS, rng.choice((2, 3, 12)))
+        )
+        ours, theirs = apply(flat, Txn((), puts)), apply(nested, Txn((), (Txn((), puts),)))
+        if isinstance(theirs, TxnResult):
+            theirs = theirs._replace(responses=theirs.responses[0].responses)
+        assert ours == theirs
+        other = something_else(rng, flat.revision)
+        assert apply(flat, other) == apply(nested, other)
+        for store in (flat, nested):
+            store.commit()
+    assert list(flat.shelf.scan(b"", KEYS_END)) == list(nested.shelf.scan(b"", KEYS_END))
+    assert events_of(flat) == events_of(nested)
+    assert referred[0] == referred[1]
+    assert (flat.puts, flat.txns) == (nested.puts, nested.txns)
