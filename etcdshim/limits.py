@@ -14,6 +14,7 @@ class Limits:
 
     max_request_bytes: int = 1536 * KIB  # serialized write request, with etcd's small overhead
     max_txn_ops: int = 128  # compares, or operations of one branch; nested ones share the rest
+    answer_bytes: int = 2**31 - 1  # of one message, as in etcd
     lease_ttl_min: int = 2  # seconds; etcd: one and a half election timeouts, rounded up
     lease_ttl_max: int = 9_000_000_000  # seconds
     lease_stream_waiting: int = 1000  # keep-alives of one stream taken ahead of their answers

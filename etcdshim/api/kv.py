@@ -6,7 +6,7 @@ import asyncio
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
-from etcdshim.api import convert, long_answers, long_work, quota, values
+from etcdshim.api import answer_size, convert, long_answers, long_work, quota, values
 from etcdshim.api.checks import (
     SizeCheck,
     check_delete,
@@ -141,6 +141,8 @@ class KvService:
                 result = await self._write(command, call)
             if long_answers.is_long(result):
                 return await self._long(result)
+            if len(result.responses) != 1 or isinstance(result.responses[0], TxnResult):
+                await answer_size.check(result, self._limits)  # of many short ones
             return self._responses.txn(result, await self._load(result))
         except BackendFailure as failure:
             raise translate(failure) from failure
@@ -173,6 +175,7 @@ class KvService:
         return result
 
     async def _long(self, result: RangeResult | DeleteResult | TxnResult) -> Reply:
+        await answer_size.check(result, self._limits)
         header = self._headers.encoded(result.revision)
         return await long_answers.answer(self._backend, header, result)
 

@@ -126,6 +126,12 @@ def decode_coded(data: bytes) -> CodedValue:
     return _new(CodedValue, (length, digest, digests, round_, lane, index))
 
 
+def coded_length(data: bytes) -> int:
+    """The length alone of what `decode_coded` gives."""
+    length: int = _CODED_HEAD.unpack_from(data, RECORD_BYTES)[0]
+    return length
+
+
 def past_of(key: bytes) -> bytes:
     """What all `v` entries of the key begin with."""
     return PAST + key.replace(b"\x00", b"\x00\xff") + _END

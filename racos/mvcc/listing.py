@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from racos.mvcc.command import KeyValue
-from racos.mvcc.encoding import INLINE, KIND_AT, decode_records, encode_record
+from racos.mvcc.encoding import (
+    CODED,
+    INLINE,
+    KIND_AT,
+    RECORD_BYTES,
+    coded_length,
+    decode_records,
+    encode_record,
+)
 from racos.mvcc.lazy import Lazy
 
 __all__ = ["Listing"]
@@ -30,6 +38,12 @@ class Listing(Lazy[KeyValue]):
     def part(self, start: int, stop: int) -> Listing:
         """As a slice, but nothing is decoded."""
         return Listing(self.keys[start:stop], self.records[start:stop])
+
+    def size_bytes(self) -> int:
+        """Of the keys and their values, coded ones as they are when they are whole."""
+        coded = [record for record in self.records if record[KIND_AT] == CODED]
+        size = sum(map(len, self.keys)) + sum(map(len, self.records)) - RECORD_BYTES * len(self)
+        return size + sum([coded_length(each) + RECORD_BYTES - len(each) for each in coded])
 
     def without_values(self) -> Listing:
         kind = bytes([INLINE])

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from etcdshim.api import convert, long_answers
 from etcdshim.api.header import Headers
+from etcdshim.api.services import Services
+from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.rpc.asgi import GrpcError
 from racos.mvcc.command import (
     DeleteRange,
     DeleteResult,
@@ -21,6 +25,7 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.mvcc.steps import finish
+from tests.etcdshim.fakes import Server
 
 KEYS = 3000
 ALL = Range(b"k", b"l")
@@ -79,3 +84,40 @@ async def test_a_list_in_key_order_is_answered_from_its_records(asked, monkeypat
     for result in (backend.range(asked), finish(backend.range_in_steps(asked))):
         parts = await long_answers.keys(backend, convert.KVS_TAG, result.kvs)
         assert b"".join(parts) == pb.RangeResponse(kvs=kvs).SerializeToString()
+
+
+EVERYTHING = {"key": b"k", "range_end": b"l"}
+ONE_BY_ONE = [{"request_range": {"key": b"k%04d" % number}} for number in range(100)]
+TOO_MUCH = {
+    "list": lambda server: server.range(pb.RangeRequest(**EVERYTHING)),
+    "sorted list": lambda server: server.range(pb.RangeRequest(**EVERYTHING, sort_order=2)),
+    "many gets": lambda server: server.txn(pb.TxnRequest(success=ONE_BY_ONE)),
+    "nested gets": lambda server: server.txn(
+        pb.TxnRequest(success=[{"request_txn": {"success": ONE_BY_ONE}}])
+    ),
+    "deletion": lambda server: server.call(
+        "/etcdserverpb.KV/DeleteRange", pb.DeleteRangeRequest(**EVERYTHING, prev_kv=True)
+    ),
+}
+
+
+@pytest.mark.parametrize("ask", TOO_MUCH.values(), ids=TOO_MUCH)
+async def test_an_answer_that_no_message_holds_is_refused_before_values_are_fetched(
+    ask, monkeypatch
+):
+    size = sum(5 + 7 * number for number in range(100))
+
+    async def filled(answer_bytes):
+        backend = MemoryBackend(inline_limit=300)
+        for number in range(100):
+            await backend.propose(Put(b"k%04d" % number, bytes(7 * number)))
+        return Server(backend, Services(backend, replace(Limits(), answer_bytes=answer_bytes)))
+
+    await ask(await filled(size))
+    server = await filled(size - 1)
+    for name in ("cached", "load"):
+        monkeypatch.setattr(MemoryBackend, name, lambda *_: pytest.fail("fetched"))
+    with pytest.raises(GrpcError) as caught:
+        await ask(server)
+    text = f"grpc: trying to send message larger than max ({size} vs. {size - 1})"
+    assert (caught.value.code, caught.value.message) == (8, text)

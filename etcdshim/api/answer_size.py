@@ -1,0 +1,62 @@
+"""Answers that no message can hold are refused before their values are fetched.
+
+The lengths of coded values are known without their bytes. A member holds little of a large store in
+memory, and a list of all of it would take far more than the member has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from etcdshim.api.long_work import others_first
+from etcdshim.errors import Code
+from etcdshim.limits import Limits
+from etcdshim.rpc.asgi import GrpcError
+from racos.mvcc.command import DeleteResult, KeyValue, PutResult, RangeResult, Result, TxnResult
+from racos.mvcc.listing import Listing
+
+__all__ = ["check"]
+
+_KEYS_PER_STEP: Final = 1024
+
+
+async def check(result: Result, limits: Limits) -> None:
+    """Raises GrpcError, with gRPC's words, if the keys and values alone are too much."""
+    lists = list(_lists(result))
+    if sum(map(len, lists)) * limits.max_request_bytes <= limits.answer_bytes:
+        return  # as for every page
+    size = unpaused = 0
+    for kvs in lists:
+        for start in range(0, len(kvs), _KEYS_PER_STEP):
+            size += _size(kvs, start, start + _KEYS_PER_STEP)
+            unpaused += min(len(kvs) - start, _KEYS_PER_STEP)
+            if unpaused >= _KEYS_PER_STEP:
+                unpaused = 0
+                await others_first()
+    if size > limits.answer_bytes:
+        text = f"grpc: trying to send message larger than max ({size} vs. {limits.answer_bytes})"
+        raise GrpcError(int(Code.RESOURCE_EXHAUSTED), text)
+
+
+def _lists(result: Result) -> Iterator[Sequence[KeyValue]]:
+    if isinstance(result, RangeResult):
+        if result.finish is None:  # else it is not known yet which of them are in the answer
+            yield result.kvs
+    elif isinstance(result, DeleteResult):
+        yield result.prev_kvs
+    elif isinstance(result, PutResult):
+        if result.prev_kv is not None:
+            yield (result.prev_kv,)
+    elif isinstance(result, TxnResult):
+        for nested in result.responses:
+            yield from _lists(nested)
+
+
+def _size(kvs: Sequence[KeyValue], start: int, stop: int) -> int:
+    if isinstance(kvs, Listing):
+        return kvs.part(start, stop).size_bytes()
+    return sum(
+        len(key) + (len(value) if isinstance(value, bytes) else value.length)
+        for key, _, _, _, value, _ in kvs[start:stop]
+    )
