@@ -185,6 +185,11 @@ class Connection(asyncio.Protocol):
             feed.waiting += message
             self._pump_feed(feed)
 
+    def half_close(self, feed: Feed) -> None:
+        """Say that nothing more comes on a stream, whose messages have all left."""
+        assert not feed.waiting
+        self._out.append(frame_header(0, DATA, END_STREAM, self._feed_streams[feed]))
+
     def flush(self) -> None:
         """Write what is queued; done after each read anyway, by the owner after other sends."""
         if self._out and self._transport is not None:

@@ -1,8 +1,8 @@
 """What a full store costs: memory, disk, restart, counting, and puts while old versions go.
 
 For each system in turn: put all keys; put them again in rounds, first without and then with
-compactions beside the puts; wait for the space to come back; count and page; kill all nodes, start
-them, and wait for the first right answer.
+compactions beside the puts; wait for the space to come back; count and page; take a hash and a
+backup; kill all nodes, start them, and wait for the first right answer.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -28,7 +28,7 @@ from .compare import Progress
 from .drive import BenchError
 from .load import Load, LoadError, LoadResult, Window
 from .local import ClusterError, State, Supervisor
-from .probe import ask, member_status
+from .probe import ask, back_up, member_status
 from .procfs import Meter, disk_bytes, resident_bytes
 from .recipes import LIMIT
 from .scratch import data_dir
@@ -36,6 +36,7 @@ from .systems import ETCD, RACOS, cluster_of, running, version_of
 from .workload import RANGE_PATH, Puts, Values, key_of
 
 _COMPACT_PATH: Final = "/etcdserverpb.KV/Compact"
+_HASH_PATH: Final = "/etcdserverpb.Maintenance/HashKV"
 _COMPACT_EVERY_S: Final = 2.0
 _CALL_TIMEOUT_S: Final = 300.0  # a store that cleans up may stop for long; that is what is measured
 _RESTART_TIMEOUT_S: Final = 300.0
@@ -105,6 +106,11 @@ class StoreResult:
     page_ms: float
     restart_s: float  # of all nodes at once, killed before, to the first right answer
     restarted_memory: int
+    # What a node had in use at the last compaction beside the puts. It grows with the rounds if old
+    # versions are not dropped as fast as new ones come.
+    compacting_used: int | None = None
+    hash_s: float | None = None  # of all keys, after the compactions
+    backup_s: float | None = None
 
     @property
     def refused(self) -> int:
@@ -164,6 +170,7 @@ class _Visit:
         self._values = Values(plan.size, seed=1)
         self._put = 0  # by all phases so far
         self._filled = False
+        self._used: int | None = None  # by one node, at the last compaction
         self._last_rounds: Sequence[int] = (0,)  # those a key may hold its value of
 
     async def run(self) -> StoreResult:
@@ -178,18 +185,23 @@ class _Visit:
         if plan.rounds:
             async with self._compacting():
                 compacting = await self._puts("with compactions", plan.rounds)
+        used = self._used
         full_disk = self._disk()
         await self._compact_all()
         compacted_disk = await self._space_back()
         count = await self._ask_often(limit=0)
         page = await self._ask_often(plan.page_keys)
         self._tell(f"count {count:.2f} ms, page of {plan.page_keys} {page:.2f} ms")
+        endpoint = cluster.endpoints()[-1]
+        hashed = await _seconds(ask(endpoint, _HASH_PATH, b"", _CALL_TIMEOUT_S))
+        saved = await _seconds(back_up(endpoint, plan.phase_seconds + _CALL_TIMEOUT_S))
+        self._tell(f"hash {hashed:.2f} s, backup {saved:.2f} s")
         restart = await self._restart()
         self._tell(f"first answer {restart:.2f} s after a restart")
         return StoreResult(
             self._system, version, filled, overwritten, compacting,
             filled_disk, full_disk, compacted_disk,
-            memory, count, plan.page_keys, page, restart, self._memory(),
+            memory, count, plan.page_keys, page, restart, self._memory(), used, hashed, saved,
         )  # fmt: skip
 
     def _tell(self, text: str) -> None:
@@ -283,8 +295,9 @@ class _Visit:
 
     async def _compact(self) -> None:
         endpoint = self._cluster.endpoints()[0]
-        revision = (await member_status(endpoint)).revision
-        request = rpc_pb2.CompactionRequest(revision=revision)
+        status = await member_status(endpoint)
+        self._used = status.used_bytes
+        request = rpc_pb2.CompactionRequest(revision=status.revision)
         await ask(endpoint, _COMPACT_PATH, request.SerializeToString(), _CALL_TIMEOUT_S)
 
     async def _space_back(self) -> int:
@@ -358,6 +371,12 @@ class _Visit:
         return disk_bytes(self._cluster.directory)
 
 
+async def _seconds(work: Awaitable[object]) -> float:
+    begin = monotonic()
+    await work
+    return monotonic() - begin
+
+
 def _summary(result: LoadResult, seconds: float, missing: int, cpu_s: float) -> Puttings:
     gap, _ = result.timeline.until(seconds).longest_gap()
     p99 = result.latency.quantile(0.99)
@@ -389,6 +408,10 @@ _ROWS: Final = (
     _Row("with compactions, puts/s", lambda each: _of(each.compacting, "per_second"), "{:,.0f}"),
     _Row("with compactions, p99, ms", lambda each: _of(each.compacting, "p99_ms")),
     _Row("with compactions, longest gap, ms", lambda each: _of(each.compacting, "gap_ms")),
+    _Row(
+        "with compactions, in use at last, MB",
+        lambda each: each.compacting_used and each.compacting_used / 1e6,
+    ),
     _Row("puts refused", lambda each: each.refused, "{:,.0f}"),
     _Row("puts not made in time", lambda each: each.missing, "{:,.0f}"),
     _Row("disk when filled, MB", lambda each: each.filled_disk / 1e6),
@@ -398,6 +421,8 @@ _ROWS: Final = (
     _Row("count of all, ms", lambda each: each.count_ms, "{:.2f}"),
     _Row("keys of a page", lambda each: each.page_keys, "{:,.0f}"),
     _Row("such a page, ms", lambda each: each.page_ms, "{:.2f}"),
+    _Row("hash of all, s", lambda each: each.hash_s, "{:.2f}"),
+    _Row("backup, s", lambda each: each.backup_s, "{:.2f}"),
     _Row("restart to first answer, s", lambda each: each.restart_s, "{:.2f}"),
     _Row("memory after restart, MB", lambda each: each.restarted_memory / 1e6),
 )

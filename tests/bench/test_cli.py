@@ -263,14 +263,15 @@ def test_what_a_full_store_costs(tmp_path: Path) -> None:
     assert measured["full_disk"] >= measured["filled_disk"] > 600 * 256
     assert measured["restart_s"] > 0
     assert measured["restarted_memory"] > 1 << 20
+    assert min(measured["hash_s"], measured["backup_s"]) > 0
 
 
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_store_that_overwrites_too_slowly_is_still_measured(tmp_path: Path) -> None:
     result = invoke(
-        *("store", "--systems", "racos", "--keys", "400", "--clients", "4", "--rounds", "50"),
-        *("--phase-seconds", "0.2", "--wait", "1", "-o", "json"),
+        *("store", "--systems", "racos", "--keys", "400", "--clients", "4", "--rounds", "5000"),
+        *("--phase-seconds", "2.5", "--wait", "1", "-o", "json"),
         *("--data-dir", str(tmp_path / "data")),
     )
     assert result.exit_code == 0, result.stderr
@@ -278,8 +279,9 @@ def test_a_store_that_overwrites_too_slowly_is_still_measured(tmp_path: Path) ->
     assert measured["version"] == __version__  # not that of etcd's API, which it tells its clients
     assert measured["filled"]["missing"] == 0
     for phase in ("overwritten", "compacting"):
-        assert 0 < measured[phase]["missing"] < 400 * 50
+        assert 0 < measured[phase]["missing"] < 400 * 5000
         assert measured[phase]["per_second"] > 0
+    assert measured["compacting_used"] > 400 * 256
     assert measured["restart_s"] > 0
 
 
