@@ -51,7 +51,7 @@ class WatcherIndex(Generic[W]):
         elif end:
             self._spans.discard(start, end, watcher)
         elif _discard(self._open, start, watcher):
-            self._open_starts.remove(start)
+            del self._open_starts[bisect_right(self._open_starts, start) - 1]
 
     def matching(self, key: bytes) -> Iterator[W]:
         """Watchers whose span holds `key` now; the index may change while they are gone through."""

@@ -70,3 +70,21 @@ def test_a_key_costs_its_matches_not_all_ranges() -> None:
         index.add((prefix, prefix[:-1] + b"0"), number)
     assert list(index.matching(CountingKey(b"1234/x"))) == [1234]
     assert looked_at < 4096 // 4
+
+
+def test_a_watcher_without_an_end_is_not_looked_for_among_all_others():
+    class Key(bytes):
+        compared = 0
+        __hash__ = bytes.__hash__
+
+        def __eq__(self, other):
+            Key.compared += 1
+            return bytes.__eq__(self, other)
+
+    index, keys = WatcherIndex(), [Key(b"%04d" % number) for number in range(1000)]
+    for key in keys:
+        index.add((key, b""), int(key))
+    for key in reversed(keys[1:]):
+        index.discard((key, b""), int(key))
+    assert list(index.matching(b"z")) == [0]
+    assert Key.compared < 20 * len(keys)
