@@ -14,6 +14,8 @@ from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.watches.history import Sweep
+from etcdshim.watches.hub import Watcher
 from etcdshim.watches.session import WatchSession
 from racos.mvcc.command import Put, Txn
 from racos.mvcc.store import Store
@@ -562,22 +564,17 @@ async def test_a_watcher_catches_up_though_others_keep_coming_that_begin_further
     assert [summary(each) for each in answers if each.events] == [[("put", b"a", 102)]]
 
 
-async def test_one_that_begins_further_back_has_its_turn_beside_one_that_never_catches_up():
-    server = limited(watch_catch_up_revisions=2)
-    for key in (b"b", *[b"a"] * 40):
-        await server.put(key)
-    async with server.watch() as client:
-        await client.create(key=b"a", start_revision=3)
-        await client.next()
-        client.ask(pb.WatchRequest(create_request={"key": b"b", "start_revision": 1}))
-        for _ in range(200):
-            await server.put(b"a")
-            await asyncio.sleep(0)
-            for _ in range(4):
-                await server.put(b"a")
-            if (answer := await client.next()).watch_id and answer.events:
-                break
-    assert summary(answer) == [("put", b"b", 2)]
+def test_one_that_begins_further_back_has_its_turn_beside_one_that_never_catches_up():
+    slow, late = (
+        Watcher(None, 0, pb.WatchCreateRequest(start_revision=start), Limits()) for start in (50, 1)
+    )
+    sweep, behind, target = Sweep(), [slow], 100
+    while late not in sweep.choose(behind, target):
+        assert target < 1000
+        slow.position += 10
+        sweep.passed(slow.position - 1)
+        behind, target = [slow, late], target + 20
+    assert slow.position > 100, "not before the other has had what there was at first"
 
 
 async def test_watchers_that_come_one_after_the_other_still_share_most_of_a_pass(monkeypatch):

@@ -128,12 +128,13 @@ def test_a_page_after_many_changes(change):
     assert lines < LINES_MAX
 
 
-def test_a_few_keys_with_a_long_past():
+@pytest.mark.parametrize("since", [50, 300, 600])
+def test_a_few_keys_with_a_long_past(since):
     store = Store()
     put(store, names(10) * (KEYS // 10))
     request = ALL._replace(revision=store.revision)
     expected = store.range(request)
-    put(store, names(50, b"other/%d"))
+    put(store, names(since, b"other/%d"))
     page, lines = served(store, request)
     assert page.kvs == expected.kvs
     assert lines < LINES_MAX

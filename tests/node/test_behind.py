@@ -206,10 +206,13 @@ def test_who_has_missed_a_batch_that_fits_into_no_frame_takes_the_state(monkeypa
     monkeypatch.setattr("racos.node.log.history.TOLD_BYTES_MAX", 1000)
     cluster = Cluster(3, 1, 2)
     cluster.do(0, Put(b"before"))
+    cluster.run(0.5)
+    frontier = cluster.driver(1).replica.window.frontier
     cluster.crash(1)
     cluster.do(0, Put(bytes(2000)))
     overwrite(cluster, 3)
     cluster.run(3.0)
+    assert all(cluster.driver(lane).catalog.past.floor <= frontier for lane in cluster.alive())
     cluster.start(1)
     cluster.run(10.0, lambda: bool(cluster.installed) and caught_up(cluster))
     assert cluster.installed == [1]

@@ -305,6 +305,14 @@ def test_long_values_go_in_pieces_though_these_are_lost_or_come_again(monkeypatc
     assert max(len(wire.encode([chunk])[0]) for chunk in two.chunks) < 1000
 
 
+@pytest.mark.parametrize(
+    "entries", [(), ((b"k", b""),), ((b"k", b"123"),), ((b"k", b"1"), (b"l", b"2"))]
+)
+def test_a_piece_that_does_not_fit_its_value_is_refused(entries):
+    with pytest.raises(wire.WireError, match="a piece of a state"):
+        passed(StateChunk(1, 40, entries, last=False, whole=10, offset=8))
+
+
 def test_an_earlier_version_is_sent_whole_values(monkeypatch):
     sender = with_long_values(monkeypatch).ahead.keeper.sender
     found, after = {}, b""
