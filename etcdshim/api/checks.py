@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Sequence
 
 from etcdshim.api.large_put import AnyPut
 from etcdshim.errors import Refusal
 from etcdshim.pb import rpc_pb2 as pb
+from racos.mvcc.bounds import Bounds, bounds_of, is_within
 
 _SORT_ORDERS = frozenset(pb.RangeRequest.SortOrder.values())
 _SORT_TARGETS = frozenset(pb.RangeRequest.SortTarget.values())
@@ -86,46 +86,28 @@ def _check_operation(operation: pb.RequestOp, max_ops: int) -> None:
 class _Writes:
     """The keys that a branch puts and the spans that it deletes."""
 
-    __slots__ = ("_ends", "_starts", "puts", "spans")
+    __slots__ = ("_deleted", "puts", "spans")
 
     def __init__(self) -> None:
         self.puts: set[bytes] = set()
         self.spans: list[tuple[bytes, bytes]] = []
-        self._starts: list[bytes] = []
-        self._ends: list[bytes] = []
+        self._deleted: Bounds = ()
 
     def delete(self, spans: Sequence[tuple[bytes, bytes]]) -> None:
+        """A span whose end is not above its start matches nothing. That includes the open end, a
+        zero byte: etcd does not see a put above an open-ended delete as a clash (compared with
+        3.5.1)."""
         if spans:
             self.spans.extend(spans)
-            self._starts, self._ends = _disjoint(self.spans)
+            self._deleted = bounds_of((start, end) for start, end in self.spans if start < end)
 
     def put(self, key: bytes, unless_in: set[bytes] | None = None) -> None:
         """Note a put; refuse one that meets another put (not one `unless_in`) or a delete."""
         if key in self.puts and (unless_in is None or key not in unless_in):
             raise Refusal.DUPLICATE_KEY.error()
-        place = bisect_right(self._starts, key) - 1
-        if place >= 0 and key < self._ends[place]:
+        if self._deleted and is_within(key, self._deleted):
             raise Refusal.DUPLICATE_KEY.error()
         self.puts.add(key)
-
-
-def _disjoint(spans: list[tuple[bytes, bytes]]) -> tuple[list[bytes], list[bytes]]:
-    """Starts and ends of the union of `spans`, ascending.
-
-    A span whose end is not above its start matches nothing. That includes the open end, a zero
-    byte: etcd does not see a put above an open-ended delete as a clash (compared with 3.5.1).
-    """
-    starts: list[bytes] = []
-    ends: list[bytes] = []
-    for start, end in sorted(spans):
-        if end <= start:
-            continue
-        if ends and start <= ends[-1]:
-            ends[-1] = max(ends[-1], end)
-        else:
-            starts.append(start)
-            ends.append(end)
-    return starts, ends
 
 
 def _branch_writes(branch: Sequence[pb.RequestOp]) -> _Writes:

@@ -16,7 +16,7 @@ EVERY_KEY: Final[Bounds] = (b"\0", b"")
 
 
 def bounds_of(ranges: Iterable[tuple[bytes, bytes]]) -> Bounds:
-    """Of one range or more, in any order; they may overlap."""
+    """Of ranges in any order; they may overlap. Those of no range cannot be searched."""
     bounds: list[bytes] = []
     for start, end in sorted(ranges):
         if not bounds or bounds[-1] < start:
