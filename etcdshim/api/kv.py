@@ -141,8 +141,7 @@ class KvService:
                 result = await self._write(command, call)
             if long_answers.is_long(result):
                 return await self._long(result)
-            if len(result.responses) != 1 or isinstance(result.responses[0], TxnResult):
-                await answer_size.check(result, self._limits)  # of many short ones
+            await answer_size.check(result, self._limits)  # of many short ones
             return self._responses.txn(result, await self._load(result))
         except BackendFailure as failure:
             raise translate(failure) from failure

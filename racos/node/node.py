@@ -159,7 +159,8 @@ class Node:
 
     def _make_mesh(self) -> Mesh:
         identity = self.identity
-        # One frame may have all own batches, as after a broken connection.
+        # One frame may have all own batches, as after a broken connection; and the digests of coded
+        # values make a batch larger than its requests.
         room = max(FRAME_BYTES_MAX, 2 * Limits().under_way_bytes(self.config.max_request_bytes))
         return Mesh(
             lane=identity.lane,

@@ -13,15 +13,7 @@ from math import inf
 from typing import NamedTuple, Protocol, cast, runtime_checkable
 
 from racos.errors import RequestTimedOut, TooManyRequests
-from racos.mvcc.command import (
-    ByUser,
-    Command,
-    LeaseRenew,
-    Put,
-    Recode,
-    Result,
-    Txn,
-)
+from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
 from racos.node.requests.batch_codec import BatchEncoder, Prepared
 from racos.node.requests.pacing import Pacing, Patience
 
