@@ -80,3 +80,10 @@ def test_rates_states_and_alarms(capsys: pytest.CaptureFixture[str]) -> None:
 def test_nobody_named(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["top", "--endpoints=, "]) == 1
     assert "--endpoints is empty" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("endpoint", ["127.0..1:1", "127.0.0.1:x"])
+def test_a_mistyped_member_gives_no_answer(capsys, monkeypatch, endpoint):
+    monkeypatch.setenv("no_proxy", "*")
+    run(["top", f"--endpoints={endpoint}", "--interval=0.1", "--output=json"])
+    assert [row["state"] for row in json.loads(capsys.readouterr().out)] == ["no answer"]

@@ -409,3 +409,12 @@ async def test_who_deletes_much_gets_all_that_was_there(server: Server) -> None:
     response = pb.DeleteRangeResponse.FromString(reply.SerializeToString())
     assert (response.deleted, response.header.revision) == (1000, 1002)
     assert response.prev_kvs == before.kvs
+
+
+async def test_deletes_that_end_before_they_begin_hide_no_clash():
+    spans = ((b"c", b"d"), (b"e", b"a"), (b"f", b"\0"))
+    deletes = [{"request_delete_range": {"key": key, "range_end": end}} for key, end in spans]
+    server = make_server()
+    await server.txn(pb.TxnRequest(success=[*deletes, {"request_put": {"key": b"g"}}]))
+    with pytest.raises(GrpcError, match="duplicate key"):
+        await server.txn(pb.TxnRequest(success=[*deletes, {"request_put": {"key": b"c"}}]))

@@ -435,3 +435,7 @@ def test_who_joins_may_be_told_of_members_without_a_name() -> None:
     config = read(f"{joining} --initial-cluster-state=existing --data-fragments=3")
     assert dict(config.initial_cluster)[""] == ("http://10.0.0.2:1", "http://10.0.0.3:1")
     assert "is not of the form NAME=URL" in refusal(joining)
+
+
+def test_no_request_is_allowed_that_a_record_of_the_log_could_not_hold():
+    assert read(f"--max-request-bytes={4 << 30}").max_request_bytes == 1000 << 20
