@@ -84,15 +84,16 @@ def running(all_manifests: list[dict[str, Any]], directory: Path) -> Iterator[li
     try:
         for name in names:
             words = " ".join(container["args"]).replace("$(NAME)", name)
-            words = words.replace("/data/", f"{directory}/{name}-")
-            words = words.replace("/tls/", f"{directory}/")
             for port, here in ports[name].items():
                 words = words.replace(f"0.0.0.0:{port}", f"127.0.0.1:{here}")
             for other, its in ports.items():
                 host = f"{other}.{stateful['spec']['serviceName']}"
                 for port, here in its.items():
                     words = words.replace(f"{host}:{port}", f"127.0.0.1:{here}")
-            assert "238" not in re.sub(r"127\.0\.0\.1:\d+", "", words)
+            # No address is left that is not of this test. Before the directory: it may have digits.
+            assert not re.search(r":\d", re.sub(r"127\.0\.0\.1:\d+", "", words))
+            words = words.replace("/data/", f"{directory}/{name}-")
+            words = words.replace("/tls/", f"{directory}/")
             command = [sys.executable, "-P", "-m", "racos_cluster.cli", *words.split()]
             processes.append(subprocess.Popen(command, stderr=subprocess.DEVNULL))
             urls.append(f"http://127.0.0.1:{ports[name][probed]}")
