@@ -42,11 +42,8 @@ class Listener:
     def __enter__(self) -> Self:
         self._client.connect("127.0.0.1", self._port)
         self._client.loop_start()
-        for _ in range(5):
-            if self.subscribed.wait(3):
-                return self
-            self._client.reconnect()  # the small broker does not always answer
-        raise AssertionError("the broker does not answer")
+        wait_until(self.subscribed.is_set, "the broker's answer")
+        return self
 
     def __exit__(
         self,

@@ -7,14 +7,25 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Iterator
+from typing import Any
 
 from amqtt.broker import Broker
+
+
+class Subscriptions(dict[str, Any]):
+    """For a client that connects, amqtt walks its subscriptions and waits on the way. If another
+    client subscribes meanwhile, a plain dict raises, and the first one is never served."""
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(list(self.keys()))
 
 
 async def serve(port: int) -> None:
     anonymous = {"amqtt.plugins.authentication.AnonymousAuthPlugin": {"allow_anonymous": True}}
     listener = {"type": "tcp", "bind": f"127.0.0.1:{port}", "max_connections": 100}
     broker = Broker({"listeners": {"default": listener}, "plugins": anonymous})
+    broker._subscriptions = Subscriptions()
     await broker.start()
     await asyncio.Event().wait()
 
