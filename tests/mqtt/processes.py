@@ -17,7 +17,7 @@ from cluster.spec import free_ports
 from tests.e2e.serving import CLEAN, ROOT
 
 PATIENCE = 30.0  # seconds
-MOSQUITTO = shutil.which("mosquitto", path="/usr/local/sbin:/usr/sbin:/usr/local/bin:/usr/bin:/bin")
+MOSQUITTO = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/local/sbin:/usr/sbin")
 KINDS = ["mosquitto"] if MOSQUITTO else ["amqtt"]
 
 
