@@ -188,8 +188,8 @@ class Store:
         """Apply the next decided command; the result, or None when it is not wanted.
 
         `loaded` maps the values that `values_needed` names for this command and state to their
-        bytes; `preparation` is what `prepare` gave. Raises a StoreError, and has changed nothing,
-        when the command is refused.
+        bytes, or to stand-ins (`mvcc.compared`); `preparation` is what `prepare` gave. Raises a
+        StoreError, and has changed nothing, when the command is refused.
         """
         if self.alarms.raised:
             self.alarms.check(unsigned(command))

@@ -145,7 +145,7 @@ class Driver:
         return Calls(
             submit=self.submit,
             read=self.read,
-            load=self.load,
+            load=self._load_needed,
             tell=self._tell,
             hide=self._hide,
             show=self._show,
@@ -380,7 +380,7 @@ class Driver:
         if effects.wish is not None:
             self.batcher.put_back(Proposal(batch_codec.prepare_change(effects.wish), (), inf))
         for position, mask in effects.rebuilds:
-            rebuild_open(self.replica, self.load, self.codec, self._report, position, mask)
+            rebuild_open(self.replica, self._load_needed, self.codec, self._report, position, mask)
         if effects.reads:
             self.applier.after(lambda: self._finish(effects.reads))
 
@@ -485,11 +485,21 @@ class Driver:
         values: Sequence[CodedValue],
         done: Callable[[Loaded | Exception], None],
         background: bool = False,
+        *,
+        is_admitted: bool = False,
     ) -> None:
         """The bytes of coded values, from wherever they can be had; from here during a replay."""
         absent = self.replica.peers.absent(self._clock()) if self.connected else 0
         with self._outbound.bundling() if len(values) > 1 else nullcontext():
-            self.values.load_all(values, done, absent, background=background)
+            self.values.load_all(
+                values, done, absent, background=background, is_admitted=is_admitted
+            )
+
+    def _load_needed(
+        self, values: Sequence[CodedValue], done: Callable[[Loaded | Exception], None]
+    ) -> None:
+        """Values that all later writes wait for: readers do not crowd them out."""
+        self.load(values, done, is_admitted=True)
 
     # -- what watchers are told, and whether anything is shown -------------------------------------
 

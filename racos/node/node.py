@@ -49,6 +49,7 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
+from racos.mvcc.compared import Compared, groups
 from racos.mvcc.lease import LeaseInfo
 from racos.mvcc.members.commands import MemberUpdate
 from racos.mvcc.steps import Steps
@@ -401,11 +402,13 @@ class Node:
         `range_in_steps`."""
         if not self.driver.proof.proven:
             self._check_readable()
-        loaded: dict[CodedValue, bytes] = {}
-        store = self.driver.store
-        while missing := [v for v in store.values_needed(request) if v not in loaded]:
-            loaded.update(zip(missing, await self.load(missing), strict=True))
-        return self._while_shown(store.read_txn_in_steps(request, loaded))
+        compared = Compared(request)
+        while compared.want(self.driver.store.values_needed(request)):
+            while compared.wanted:
+                compared.add((await self._load_group(compared.wanted[0])).items())
+                if compared.wanted:
+                    await asyncio.sleep(0)  # these may have been in memory
+        return self._while_shown(self.driver.store.read_txn_in_steps(request, compared.loaded))
 
     def cached(self, value: CodedValue) -> bytes | None:
         """The value's bytes if they are in memory."""
@@ -414,6 +417,14 @@ class Node:
     async def load(self, values: Sequence[CodedValue], *, background: bool = False) -> list[bytes]:
         """The values' bytes in order, verified. Raises Corrupt or RequestTimedOut. What is loaded
         in the background does not enter the cache."""
+        found: dict[CodedValue, bytes] = {}
+        for group in groups(values):
+            found |= await self._load_group(group, background=background)
+        return [found[value] for value in values]
+
+    def _load_group(
+        self, values: Sequence[CodedValue], *, background: bool = False
+    ) -> asyncio.Future[dict[CodedValue, bytes]]:
         future: asyncio.Future[dict[CodedValue, bytes]] = self._loop.create_future()
 
         def done(outcome: dict[CodedValue, bytes] | Exception) -> None:
@@ -425,8 +436,7 @@ class Node:
                 future.set_result(outcome)
 
         self.driver.load(values, done, background=background)
-        found = await future
-        return [found[value] for value in values]
+        return future
 
     def view(self) -> View:
         """The store as it is now, to be read while writes go on; see `range`. Close it."""

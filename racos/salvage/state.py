@@ -10,7 +10,8 @@ from typing import Final
 
 from racos.core.generations import Generations, Regroup
 from racos.core.settings import ROUNDS_MAX
-from racos.mvcc.command import CodedValue, Command, Puts, Swaps
+from racos.mvcc.command import Command, Puts, Swaps
+from racos.mvcc.compared import Compared
 from racos.mvcc.errors import StoreError
 from racos.mvcc.store import Store
 from racos.node.requests.batch_codec import coded_values, decode, unpack
@@ -137,14 +138,16 @@ class State:
             self._step()
 
     def _apply_one(self, command: Command) -> None:
-        loaded: dict[CodedValue, bytes] = {}
-        for value in self.store.values_needed(command):
-            data = self._values.load(value)
-            if data is None:
+        compared = Compared(command)
+        compared.want(self.store.values_needed(command))
+        while compared.wanted:
+            group = compared.wanted[0]
+            found = {each: data for each in group if (data := self._values.load(each)) is not None}
+            if len(found) < len(group):
                 self.lost_writes += 1
                 return
-            loaded[value] = data
-        self.store.apply(command, loaded, want_result=False)
+            compared.add(found.items())
+        self.store.apply(command, compared.loaded, want_result=False)
 
     def _step(self) -> None:
         self.store.commit(self._steps)

@@ -138,7 +138,10 @@ class Generator:
             key=self._key(),
             range_end=self._end() if self._flag() else b"",
         )
-        match self._rng.randrange(6):
+        if self._flag():  # of large values only these need the bytes
+            compare.target = pb.Compare.VALUE
+            compare.result = self._rng.choice((pb.Compare.GREATER, pb.Compare.LESS))
+        match compare.target if self._flag(0.7) else self._rng.randrange(6):
             case 0:
                 compare.version = self._rng.randrange(4)
             case 1:

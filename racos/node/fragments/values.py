@@ -37,7 +37,7 @@ class Load(Protocol):
     ) -> None: ...
 
 
-FETCHES_MAX = 10_000
+FETCHES_MAX = 10_000  # then readers are refused
 
 
 class Timing(NamedTuple):
@@ -165,12 +165,18 @@ class Values:
         return data
 
     def load(
-        self, value: CodedValue, done: Done, absent: int = 0, *, background: bool = False
+        self,
+        value: CodedValue,
+        done: Done,
+        absent: int = 0,
+        *,
+        background: bool = False,
+        is_admitted: bool = False,
     ) -> None:
         """Call `done` with the value's bytes, at once if they are here, or with why not.
 
         `absent` is the bit set of peers not worth asking first. What is loaded in the background
-        only does not enter the cache.
+        only does not enter the cache. What `is_admitted` is not refused, however many wait.
         """
         cached = self.cache.get(value.digest)
         if cached is not None:
@@ -179,7 +185,7 @@ class Values:
         name = (value.round, value.lane, value.index)
         fetch = self._by_name.get(name)
         if fetch is None:
-            if len(self._fetches) >= FETCHES_MAX:
+            if not is_admitted and len(self._fetches) >= FETCHES_MAX:
                 done(TooManyRequests(f"{FETCHES_MAX} values are being loaded"))
                 return
             fetch = self._begin(name, value)
@@ -422,7 +428,7 @@ class Values:
                 if waiter.background:
                     fetch.waiters.append(waiter)
                 else:
-                    self.load(fetch.value, waiter.done)
+                    self.load(fetch.value, waiter.done, is_admitted=True)
 
     def stop(self, error: Exception) -> None:
         """Answer everyone who waits; no tick will."""
@@ -449,8 +455,11 @@ class Values:
         absent: int = 0,
         *,
         background: bool = False,
+        is_admitted: bool = False,
     ) -> None:
-        """Load several; `done` gets all of them, or the first failure."""
+        """Load several; `done` gets all of them, or the first failure. None is refused for the sake
+        of the others: the values of a batch, however many, must come to be healed."""
+        is_admitted = is_admitted or len(self._fetches) < FETCHES_MAX
         wanted = list(dict.fromkeys(values))
         found: Loaded = {}
         failed = False
@@ -470,4 +479,5 @@ class Values:
         if not wanted:
             done(found)
         for value in wanted:
-            self.load(value, partial(one, value), absent, background=background)
+            told = partial(one, value)
+            self.load(value, told, absent, background=background, is_admitted=is_admitted)

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
-from racos.errors import RequestTimedOut
+from racos.errors import Corrupt, RequestTimedOut
 from racos.histogram import Histogram
 from racos.mvcc.command import (
     ByUser,
@@ -27,6 +28,7 @@ from racos.mvcc.command import (
     Txn,
     unsigned,
 )
+from racos.mvcc.compared import Compared
 from racos.mvcc.errors import StoreError
 from racos.mvcc.members.commands import MemberLeave, MemberRemove
 from racos.mvcc.preparation import Preparation
@@ -39,6 +41,7 @@ from racos.node.requests.batcher import Reply
 Step = Callable[[], None]
 
 NOTES_MAX = 4096
+_NOTHING: Final[Mapping[CodedValue, bytes]] = {}
 _LEAVING = (MemberRemove, MemberLeave)
 
 _new: Final = tuple.__new__  # of a result, without a Python function in between
@@ -55,10 +58,12 @@ class DecidedBatch(NamedTuple):
 
 
 class Applier:
-    """Queue of decided work. `applied(first, last)` is told of new revisions (or a compaction)."""
+    """Queue of decided work. `applied(first, last)` is told of new revisions (or a compaction).
+    `load` may fail later, but refuses nothing."""
 
     __slots__ = (
         "_applied",
+        "_compared",
         "_load",
         "_loaded",
         "_loading",
@@ -98,7 +103,8 @@ class Applier:
         self._applied = applied
         self._told = store.revision, store.compact_revision  # what `applied` has heard of
         self._queue: deque[DecidedBatch | Step] = deque()
-        self._loaded: dict[CodedValue, bytes] = {}
+        self._compared: Compared | None = None  # of the next command, if that needs values
+        self._loaded: Mapping[CodedValue, bytes] = _NOTHING
         self._loading = False
         self._preparation: Preparation | None = None  # of the next command, once it has begun
         self._prepared = 0  # keys worked out since `run` began, or more
@@ -180,7 +186,8 @@ class Applier:
                 continue
             reply = replies[replied] if replies is not None else None
             if not isinstance(command, Put):  # others may need something
-                if not self._ready(command) or (in_steps and not self._prepare(command, reply)):
+                is_ready = self._ready(command, in_steps)
+                if not is_ready or (in_steps and not self._prepare(command, reply)):
                     self._queue.appendleft(batch._replace(start=index, replied=replied))
                     self.between_batches = index == 0
                     return
@@ -195,7 +202,8 @@ class Applier:
                     reply.set_exception(refused)
                 continue
             finally:
-                self._preparation = None
+                self._preparation = self._compared = None
+                self._loaded = _NOTHING
             if reply is not None and result is not None and not reply.done():
                 reply.set_result(result)
         self.position = position + 1
@@ -246,22 +254,29 @@ class Applier:
         self.is_under_way = True
         return False
 
-    def _ready(self, command: Command) -> bool:
-        """Whether the bytes that applying this command needs are here; else start loading them."""
+    def _ready(self, command: Command, in_steps: bool) -> bool:
+        """Whether the values that applying this command needs are here; else some are on their way,
+        or this was a step towards that."""
         if self._preparation is not None or not isinstance(command, Txn | ByUser):
             return True  # a preparation begins with them
-        missing = [v for v in self.store.values_needed(command) if v not in self._loaded]
-        if not missing:
-            return True
-        self._loading = True
-        self._load(missing, self._arrived)
-        return not self._loading
+        if self._compared is None:
+            if not (needed := self.store.values_needed(command)):
+                return True
+            self._compared = Compared(command)
+            self._compared.want(needed)
+            self._loaded = self._compared.loaded
+        wanted = self._compared.wanted
+        while wanted and not (self._loading or self.is_under_way):
+            self._loading = True
+            self._load(wanted[0], partial(self._arrived, self._compared))
+            self.is_under_way = in_steps and bool(wanted) and not self._loading
+        return not wanted
 
-    def _arrived(self, outcome: dict[CodedValue, bytes] | Exception) -> None:
+    def _arrived(self, compared: Compared, outcome: dict[CodedValue, bytes] | Exception) -> None:
+        """If they did not, `run` asks again: nothing behind may overtake."""
         self._loading = False
         self.stuck = isinstance(outcome, RequestTimedOut)
-        if self.stuck:
-            return  # `run` will ask again: nothing behind may overtake
-        if isinstance(outcome, Exception):
+        if isinstance(outcome, Corrupt):
             raise outcome  # the state cannot go on without these bytes
-        self._loaded = outcome
+        if not isinstance(outcome, Exception):
+            compared.add(outcome.items())
