@@ -94,10 +94,8 @@ class Controller(Client):
         known = self._cache.get(key)
         seen = 0 if known is None else known.mod_revision
         guards = [Compare(CompareResult.EQUAL, CompareTarget.MOD, key, seen)]
-        if self._source.random() < _ORDERED_SHARE:  # large values have to be fetched for that
-            # Besides any one, one that the transaction before is likely to have asked for.
-            for ordered in (self._key(), min(self._cache, default=key)):
-                guards.append(Compare(CompareResult.GREATER, CompareTarget.VALUE, ordered, b"1"))
+        if self._source.random() < _ORDERED_SHARE:  # a large value has to be fetched for that
+            guards.append(Compare(CompareResult.GREATER, CompareTarget.VALUE, self._key(), b"1"))
         return name_txn(number, Txn(tuple(guards), (change, Range(key)), (Range(key),)))
 
     def finish(self, call: Call, outcome: Outcome, answer: Answer) -> None:
