@@ -565,8 +565,8 @@ class Node:
 
     def _on_timer(self) -> None:
         self._timer = None
+        self._turns.tick()  # first: whatever goes wrong here, the member takes its turn
         self._pass_time()
-        self._turns.tick()
 
     def _pass_time(self) -> None:
         self._quiet_ticks += 1
@@ -662,9 +662,10 @@ class Node:
 
     def _tell_name(self, now: float) -> None:
         """The others learn the name of a member that was added when it takes part."""
-        table = self.driver.store.members.members
-        own = table.everyone[self.identity.lane] if table.positions else None
-        if own is None or own.id != self.member_id or own.name == self.config.name:
+        # Not by its lane: the table may be older or newer than the identity.
+        everyone = self.driver.store.members.members.everyone
+        own = next((each for each in everyone if each and each.id == self.member_id), None)
+        if own is None or own.name == self.config.name:
             return
         if now >= self._tell_name_at and self.driver.proof.proven:
             self._tell_name_at = now + TELL_NAME_SECONDS

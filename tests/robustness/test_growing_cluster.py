@@ -81,6 +81,17 @@ async def test_values_survive_dead_members_after_each_change(one: LocalCluster) 
     assert_all_acknowledged(operations)
 
 
+async def test_the_last_member_goes_on_when_those_before_it_leave() -> None:
+    """It gets another place, below the new number of members."""
+    with LocalCluster(5) as cluster:
+        for name in ("n2", "n3"):
+            await asyncio.to_thread(remove, cluster, name, PATIENCE)
+        async with Load({"n5": cluster.endpoint("n5")}) as load:
+            await load.more_puts(30, ("n5",), PATIENCE)
+        assert cluster.figure("n5", "racos_voters") == 3
+        assert_healthy(cluster)
+
+
 def test_a_member_that_leaves_after_it_was_listed_has_left(
     three: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
