@@ -35,7 +35,7 @@ class ServerStopped(Unavailable):
 
 class ShelfClosed(Unavailable):
     """The index was closed while a read went through it: the node ends, or goes on with the state
-    of another member."""
+    of another member, or with another number of members."""
 
     def __init__(self) -> None:
         super().__init__("etcdserver: request timed out")

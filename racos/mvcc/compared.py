@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from racos.mvcc.command import CodedValue, Command, Txn, unsigned
@@ -30,7 +30,7 @@ class Compared:
         self._literals: list[bytes] = []  # most commands need none
         self._above: list[bytes] = []
         self.wanted = deque[list[CodedValue]]()
-        self.loaded: dict[CodedValue, bytes] = {}
+        self.loaded = _ByDigest()
 
     def want(self, needed: Iterable[CodedValue]) -> bool:
         """Whether any of them is not loaded."""
@@ -47,7 +47,26 @@ class Compared:
         for value, data in found:
             place = bisect_right(self._literals, data) - 1
             literal = self._literals[place]
-            self.loaded[value] = literal if literal == data else self._above[place]
+            stand_in = literal if literal == data else self._above[place]
+            self.loaded.found[value.digest] = value, stand_in
+
+
+class _ByDigest(Mapping[CodedValue, bytes]):
+    """A value that is coded anew while a read goes on has another name, and the same bytes."""
+
+    __slots__ = ("found",)
+
+    def __init__(self) -> None:
+        self.found: dict[bytes, tuple[CodedValue, bytes]] = {}
+
+    def __getitem__(self, value: CodedValue) -> bytes:
+        return self.found[value.digest][1]
+
+    def __iter__(self) -> Iterator[CodedValue]:
+        return (value for value, _ in self.found.values())
+
+    def __len__(self) -> int:
+        return len(self.found)
 
 
 def groups(values: Iterable[CodedValue]) -> Iterator[list[CodedValue]]:

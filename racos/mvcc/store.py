@@ -173,7 +173,7 @@ class Store:
         self.guard = Guard(self.accounts, self.leases)
         self.members = MemberTable(shelf, sums)
         self._compactor: Compactor | None = None
-        self._views = 0  # open ones
+        self._views: list[View] = []  # open ones
         self._readers: list[int] = []  # the revisions that are being read in steps
         # Keys written and deleted, and transactions, since the start: for metrics alone.
         self.puts = self.deletes = self.txns = 0
@@ -477,18 +477,22 @@ class Store:
     def view(self) -> View:
         """The store as it is now, to be read while writes go on. Close it."""
         self.settle()
-        self._views += 1
-        return View(
-            self._index, self._history, self.revision, self.compact_revision, self._view_closed
+        view = View(
+            self._index, self._history, self.revision, self.compact_revision, self._views.remove
         )
+        self._views.append(view)
+        return view
 
     @property
     def views(self) -> int:
         """Open ones."""
-        return self._views
+        return len(self._views)
 
-    def _view_closed(self) -> None:
-        self._views -= 1
+    def end_views(self) -> None:
+        """They raise Unavailable from now on: whoever goes on with the shelf will not spare what
+        they need."""
+        for view in tuple(self._views):
+            view.close()
 
     def mark(self) -> Mark | None:
         """What `StateSum.of` needs to know of the state as it is now; None while the store `owes`
@@ -650,6 +654,8 @@ class Store:
 
     def _apply_recode(self, command: Recode, want_result: bool) -> RecodeResult | None:
         changed = recode(command, self._index, self._history)
+        for view in self._views:
+            view.recoded(changed)
         if any(change.is_past for change in changed):
             self._spared = self._history.spared_sum(self.compact_revision)
         return RecodeResult(self.revision, len(changed)) if want_result else None

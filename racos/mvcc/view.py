@@ -10,15 +10,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, islice
 from operator import attrgetter
+from typing import TypeVar
 
-from racos.errors import Corrupt
+from racos.errors import Corrupt, ShelfClosed
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import encode_record
 from racos.mvcc.history import FIRST_WRITE, History
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.recoding import Recoded
 from racos.mvcc.sums import same_sum, version_hash
 
 __all__ = ["View", "kept"]
+
+T = TypeVar("T")
 
 
 class View:
@@ -28,6 +32,7 @@ class View:
         "_closed",
         "_history",
         "_index",
+        "_originals",
         "_read",
         "_sum",
         "compact_revision",
@@ -41,7 +46,7 @@ class View:
         history: History,
         revision: int,
         compact_revision: int,
-        closed: Callable[[], None],
+        closed: Callable[[View], None],
     ) -> None:
         """Use `Store.view`."""
         self.revision = revision
@@ -49,15 +54,18 @@ class View:
         self.first = max(FIRST_WRITE, compact_revision)  # from here on `changes` may be asked
         self._index = index
         self._history = history
-        self._closed: Callable[[], None] | None = closed
+        self._closed: Callable[[View], None] | None = closed
         self._sum = index.sums.live + index.sums.past  # of all versions, those to be dropped too
         self._read = 0  # of those that `versions` has read since the first key
+        # By the hash of a version whose value was coded anew since: the one that is in that sum.
+        self._originals: dict[int, int] = {}
 
     def steps(self, count: int) -> Iterator[list[KeyValue]]:
         """All versions in key order, each key's oldest first; a step looks at so many, however many
         one key has. Raises Corrupt at the end if what was read is not what was written."""
         read, held = 0, list[KeyValue]()
-        for some in self._index.stored(b"", count):
+        parts = self._index.stored(b"", count)
+        while (some := next(self._while_open(parts), None)) is not None:
             read += self._hashes(some)
             by_key = [list(group) for _, group in groupby(held + some, key=attrgetter("key"))]
             # Whether the last one is kept may depend on the next; then those before it are not.
@@ -72,7 +80,7 @@ class View:
 
         Also the last of those keys, to go on from; None when there are no more.
         """
-        by_key = list(islice(self._index.histories(above), keys_max))
+        by_key = list(islice(self._while_open(self._index).histories(above), keys_max))
         self._read = (self._read if above else 0) + sum(map(self._hashes, by_key))
         if len(by_key) == keys_max:
             return self._kept(by_key), by_key[-1][0].key
@@ -81,7 +89,7 @@ class View:
 
     def version(self, key: bytes, revision: int) -> KeyValue:
         """The version of the key that this revision wrote, which a step has named."""
-        kv = self._index.peek(key)
+        kv = self._while_open(self._index).peek(key)
         if kv is None or kv.mod_revision != revision:
             kv = self._index.at(key, revision)
         assert kv is not None
@@ -90,25 +98,38 @@ class View:
     def changes(self, revision: int) -> Sequence[Event]:
         """What a revision in [first, self.revision] did, in order."""
         assert self.first <= revision <= self.revision
-        return self._history.events(revision, self.compact_revision)
+        return self._while_open(self._history).events(revision, self.compact_revision)
 
     def changed_keys(self, revision: int) -> list[bytes]:
         """The keys of `changes` alone, for far less."""
         assert self.first <= revision <= self.revision
-        return self._history.changed_keys(revision)
+        return self._while_open(self._history).changed_keys(revision)
+
+    def recoded(self, changed: Iterable[Recoded]) -> None:
+        """The store tells of versions that have the same bytes under another name."""
+        for before, now, _ in changed:
+            if before.mod_revision <= self.revision:
+                old, new = (version_hash(kv.key, encode_record(kv)) for kv in (before, now))
+                self._originals[new] = self._originals.get(old, old)
 
     def close(self) -> None:
         """Let compactions drop what only this view could see. May be called again."""
         if self._closed is not None:
             closed, self._closed = self._closed, None
-            closed()
+            closed(self)
+
+    def _while_open(self, source: T) -> T:
+        if self._closed is None:
+            raise ShelfClosed
+        return source
 
     def _kept(self, by_key: Iterable[Sequence[KeyValue]]) -> list[KeyValue]:
         return [kv for each in by_key for kv in kept(each, self.revision, self.compact_revision)]
 
     def _hashes(self, versions: Iterable[KeyValue]) -> int:
         seen = [kv for kv in versions if kv.mod_revision <= self.revision]
-        return sum([version_hash(kv.key, encode_record(kv)) for kv in seen])
+        hashes = [version_hash(kv.key, encode_record(kv)) for kv in seen]
+        return sum(map(self._originals.get, hashes, hashes))
 
     def _check(self, read: int) -> None:
         if not same_sum(read, self._sum):

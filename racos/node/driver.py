@@ -791,6 +791,7 @@ class Driver:
             farewell = self.replica.leases.give_back()
             for peer in bits(self.connected):
                 self._outbound.tell(peer, farewell)
+        self.store.end_views()
         self.proof.close()
         self.keeper.close()
         self.values.stop(error)

@@ -6,8 +6,22 @@ from collections import Counter
 
 import pytest
 
-from racos.mvcc.command import CodedValue, DeleteRange, Put, Range, Recode, Txn
+from racos.errors import Unavailable
+from racos.mvcc.command import (
+    CodedValue,
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    Put,
+    Range,
+    Recode,
+    Txn,
+)
+from racos.mvcc.compared import Compared
+from racos.mvcc.fingerprint import Fingerprint
 from racos.mvcc.shelf import MemoryShelf
+from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Reading
 
@@ -76,3 +90,59 @@ def test_it_does_nothing_the_second_time() -> None:
     store.apply(Recode(1, 0, ((0, b"a", coded(12, lanes=3)),)))
     assert store.state_digest() == digest
     assert store.range(Range(b"a")).kvs[0].value == coded(9, lanes=3)
+
+
+def with_large_values():
+    """Of each key a past version and a present one."""
+    store = Store()
+    for number in range(20):
+        store.apply(Put(b"%02d" % (number % 10), coded(number)))
+    return store
+
+
+def recode_all(store, shift=0):
+    for number in range(20):
+        new = coded(number + shift + 100, lanes=3)
+        store.apply(Recode(number + shift, 0, ((0, b"%02d" % (number % 10), new),)))
+
+
+@pytest.mark.parametrize("steps_before", [0, 2, 4])
+def test_a_hash_goes_on_while_values_are_coded_anew(steps_before):
+    store = with_large_values()
+    calm, work = (Fingerprint(store.view(), store.revision) for _ in range(2))
+    while not calm.step(3):
+        pass
+    for _ in range(steps_before):
+        work.step(3)
+    recode_all(store)
+    work.step(3)
+    recode_all(store, shift=100)
+    while not work.step(3):
+        pass
+    assert work.value == calm.value
+
+
+def test_a_guard_knows_a_value_that_is_coded_anew_between_its_steps():
+    store = Store()
+    for number in range(600):
+        store.apply(Put(b"%03d" % number, coded(number)._replace(digest=b"%032d" % number)))
+    txn = Txn((Compare(CompareResult.GREATER, CompareTarget.VALUE, b"0", b"a", b"9"),))
+    compared = Compared(txn)
+    compared.want(store.values_needed(txn))
+    compared.add((value, b"b") for value in compared.wanted[0])
+    steps = store.read_txn_in_steps(txn, compared.loaded)
+    next(steps)
+    store.apply(Recode(599, 0, ((0, b"599", coded(900, lanes=3)._replace(digest=b"%032d" % 599)),)))
+    assert finish(steps).succeeded
+
+
+def test_a_view_ends_with_its_store():
+    """Another store goes on on the same shelf, and knows nothing of it."""
+    store = with_large_values()
+    view = store.view()
+    steps = view.steps(3)
+    next(steps)
+    store.end_views()
+    for ask in (lambda: next(steps), lambda: view.version(b"00", 2), lambda: view.changed_keys(2)):
+        with pytest.raises(Unavailable):
+            ask()
