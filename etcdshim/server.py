@@ -178,7 +178,7 @@ class NodeBackend:
                 lane >= voters,
             )
             for lane, member in enumerate(node.identity.members)
-            if member.id
+            if member.id and not (node.has_left and member.id == node.member_id)
         ]
 
     def places(self, value: CodedValue) -> dict[str, Any]:

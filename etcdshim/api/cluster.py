@@ -18,7 +18,7 @@ from etcdshim.errors import (
     without_members,
 )
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.rpc.asgi import Call
+from etcdshim.rpc.asgi import Call, GrpcError
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.members.commands import (
     MemberAdd,
@@ -84,12 +84,12 @@ class ClusterService:
         await self._access.demand(call, Guard.check_root)
         if not await self._until(lambda: self._backend.may_leave(request.ID), HEAR_SECONDS):
             raise Refusal.TOO_FEW_MEMBERS.error()
-        if self._backend.without_growth(request.ID):
-            await self._change(MemberRemove(request.ID), call)
-        else:
-            await self._change(MemberLeave(request.ID), call)
-            if not await self._until(lambda: not self._is_member(request.ID)):
-                raise still_leaving(request.ID)
+        try:
+            await self._remove(request.ID, call)
+        except GrpcError:
+            # A member that hears from the others that it has left stops, and fails all that waits.
+            if self._backend.member_id != request.ID or self._is_member(request.ID):
+                raise
         response = pb.MemberRemoveResponse(members=self._members())
         self._headers.stamp(response.header, 0)
         return response
@@ -125,6 +125,14 @@ class ClusterService:
         response = pb.MemberPromoteResponse(members=self._members())
         self._headers.stamp(response.header, 0)
         return response
+
+    async def _remove(self, id_: int, call: Call) -> None:
+        if self._backend.without_growth(id_):
+            await self._change(MemberRemove(id_), call)
+        else:
+            await self._change(MemberLeave(id_), call)
+            if not await self._until(lambda: not self._is_member(id_)):
+                raise still_leaving(id_)
 
     async def _barrier(self) -> None:
         """From here on, this member knows of every change that was answered before."""

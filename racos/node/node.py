@@ -133,6 +133,7 @@ class Node:
         self._schedule = self._turns.soon
         self.gate = Gate()
         self._stopped = False
+        self.has_left = False  # it may have heard so from the others, and never apply it
         self._timer: asyncio.TimerHandle | None = None
         self._quiet_ticks = 0
         self._rests = False
@@ -676,6 +677,7 @@ class Node:
         """This member was removed: it takes part in nothing any more, and the process ends."""
         if not self._stopped:
             log.warning("member.removed id=%x", self.member_id)
+            self.has_left = True
             self.stop()
             self._loop.call_later(LEAVE_SECONDS, self._fatal, MemberRemoved())
 

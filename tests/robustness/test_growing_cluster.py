@@ -10,7 +10,9 @@ import pytest
 
 from cluster.members import add, remove, replace
 from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
+from tests.compat.endpoints import channel
 from tests.robustness.conftest import assert_healthy
 from tests.robustness.history import Operation, Outcome
 from tests.robustness.load import PATIENCE, Load, Mix
@@ -90,6 +92,17 @@ async def test_the_last_member_goes_on_when_those_before_it_leave() -> None:
             await load.more_puts(30, ("n5",), PATIENCE)
         assert cluster.figure("n5", "racos_voters") == 3
         assert_healthy(cluster)
+
+
+def test_a_member_that_is_asked_to_remove_itself_answers() -> None:
+    """It may hear from the others that it has left before it has applied that."""
+    with LocalCluster(5) as cluster:
+        for name in ("n1", "n2", "n3", "n4"):
+            with channel(cluster.endpoint(name)) as to:
+                stub = rpc_pb2_grpc.ClusterStub(to)
+                own = stub.MemberList(pb.MemberListRequest(linearizable=True)).header.member_id
+                answer = stub.MemberRemove(pb.MemberRemoveRequest(ID=own), timeout=PATIENCE)
+            assert own not in [member.ID for member in answer.members]
 
 
 def test_a_member_that_leaves_after_it_was_listed_has_left(
