@@ -88,7 +88,8 @@ class ElectionService:
                 seen = self._backend.revision
                 leader = await self._line.first(request.name)
                 if leader is None:
-                    await self._line.until_changed(request.name)
+                    if seen == self._backend.revision:  # else one may have come meanwhile
+                        await self._line.until_changed(request.name)
                     continue
                 if told is None or leader[:4] != told[:4]:  # the value may be kept in another way
                     await stream.send(await self._announce(leader))

@@ -121,7 +121,10 @@ class Line:
                 if before is None:
                     await self._backend.barrier()  # or its lease has ended, unheard of here
                     return self._stands(place)
-                await self._changes.next((before.key, None), (place.key, None))
+                # A long line is looked through in steps: either may have gone since.
+                other = Place(before.key, before.create_revision, before.lease)
+                if self._stands(place) and self._stands(other):
+                    await self._changes.next((before.key, None), (place.key, None))
         except BaseException:
             self._leave(place).add_done_callback(_forget)
             raise

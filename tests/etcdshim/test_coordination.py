@@ -11,6 +11,7 @@ from etcdshim.pb import election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import Streaming
 from etcdshim.rpc.wire import GrpcError
+from racos.mvcc.command import DeleteRange, LeaseRevoke, Put
 from tests.etcdshim.fakes import PATIENCE_S, FakeStream, Server, make_server
 
 UNKNOWN = 2
@@ -88,6 +89,29 @@ async def test_who_gives_up_leaves_the_line(server):
     assert await keys(server, b"l") == [b"l/11", b"l/22"]
     await server.call("/v3lockpb.Lock/Unlock", lock_pb2.UnlockRequest(key=b"l/22"))
     assert (await third).key == b"l/11"
+
+
+async def behind_a_long_line(server: Server) -> asyncio.Future:
+    """Who has just joined it, and is looking for the one before, which takes steps."""
+    for number in range(2000):
+        await server.put(b"l/0%04d" % number)
+    last = asyncio.ensure_future(lock(server, b"l", 0x33))
+    await asyncio.sleep(0)
+    assert (await server.range(pb.RangeRequest(key=b"l/33"))).count == 1
+    return last
+
+
+async def test_a_long_line_that_ends_while_it_is_looked_through_is_not_waited_for(server):
+    last = await behind_a_long_line(server)
+    await server.backend.propose(DeleteRange(b"l/0", b"l/1"))
+    assert (await asyncio.wait_for(last, PATIENCE_S)).key == b"l/33"
+
+
+async def test_whose_lease_ends_while_a_long_line_is_looked_through_is_told(server):
+    last = await behind_a_long_line(server)
+    await server.backend.propose(LeaseRevoke(0x33))
+    with pytest.raises(GrpcError, match="session is expired"):
+        await asyncio.wait_for(last, PATIENCE_S)
 
 
 async def test_whose_lease_ends_while_it_waits_has_no_lock(server):
@@ -223,6 +247,22 @@ async def test_an_observer_hears_nothing_of_other_keys_that_change_with_the_lead
         await server.txn(pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts]))
         assert await next_value() == b"2"
         await settle()
+
+
+async def test_an_observer_hears_of_a_leader_that_comes_while_it_looks(server, monkeypatch):
+    """Soon after a start even a list of no keys takes steps."""
+
+    def in_steps(backend, request):
+        monkeypatch.undo()
+        result = backend.range(request)
+        backend.propose(Put(b"e/22", b"1"))
+        yield
+        return result
+
+    monkeypatch.setattr(type(server.backend), "is_long", lambda *_: True)
+    monkeypatch.setattr(type(server.backend), "range_in_steps", in_steps)
+    async with observing(server, b"e") as next_value:
+        assert await next_value() == b"1"
 
 
 async def test_nobody_listens_once_nobody_waits(server):
