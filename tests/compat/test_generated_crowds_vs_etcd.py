@@ -7,17 +7,24 @@ same; and watchers of the members must have seen what etcd's sees.
 from __future__ import annotations
 
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from functools import partial
+from itertools import count
 
+import grpc
 import pytest
 
+from cluster.members import add, remove
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.pb.rpc_pb2_grpc import MaintenanceStub
 from tests.compat.crowd import Crowd
 from tests.compat.endpoints import PATIENCE_S, channel, real_etcd
 from tests.compat.pair import Failure, Server, WatchStream
 from tests.compat.requests import KV
 from tests.compat.search import CALLS, SEED
+from tests.robustness.campaign import amount
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -27,6 +34,8 @@ SHORT_LOG = ("--segment-bytes=1048576", "--history-bytes=1048576")
 FLAGS = ((*SHORT_LOG, "--inline-limit=100"), SHORT_LOG, ())
 GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke"
 COMPACTED = Failure("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
+CUT_SHORT = Failure("UNAVAILABLE", "etcdserver: no leader")
+CHANGE_SECONDS = 90
 
 
 def inner(answer):
@@ -87,6 +96,8 @@ class Search:
         self.members = {}
         self.events = []  # as etcd has told them
         self.seen = Counter()
+        self.numbers = count()  # of rounds
+        self.regroups = False  # then reads that are under way may have to be asked for again
         for name in cluster.names:
             self.connect(name)
 
@@ -118,7 +129,8 @@ class Search:
             crowd.leases.append(grant.ID)
         return calls
 
-    def round(self, number):
+    def round(self):
+        number = next(self.numbers)
         crowd, before = self.crowd, self.crowd.revisions[-1]
         calls = self.besides(number) + crowd.calls(AT_ONCE)
         calls.append((KV + "Put", pb.PutRequest(key=b"k", value=b"c%d" % number)))
@@ -143,6 +155,7 @@ class Search:
             self.etcd.call(*compact)
         crowd.revisions = range(compaction or crowd.revisions[0], revision + 1)
         self.note(events)
+        self.watch_the_past()
 
     def replay(self, calls, *, may_be_compacted):
         """The last revision."""
@@ -150,6 +163,8 @@ class Search:
             self.seen[answer.text if isinstance(answer, Failure) else path] += 1
             if answer == COMPACTED and may_be_compacted:
                 continue
+            if answer == CUT_SHORT and self.regroups:
+                continue  # a write that was made all the same would show in all that follows
             expected = self.etcd.call(path, request)
             if comparable(answer) != comparable(expected):
                 told = [str(each)[:1500] for each in (request, expected, answer)]
@@ -172,20 +187,64 @@ class Search:
             assert is_same, f"seed {SEED}: events of {key} to {end} from {start}"
 
 
-def test_calls_at_once_come_to_what_they_do_one_by_one(tmp_path):
+@pytest.fixture
+def search(tmp_path):
     with ExitStack() as stack:
         etcd = stack.enter_context(channel(stack.enter_context(real_etcd(tmp_path / "etcd"))))
-        cluster = LocalCluster(
-            3 if SEED % 2 else 5, data_dir=tmp_path / "own", flags=FLAGS[SEED % 3]
-        )
-        stack.enter_context(cluster)
-        search = Search(cluster, Server("etcd", etcd), stack)
-        for number in range(2 * CALLS // AT_ONCE):
-            search.round(number)
-            search.watch_the_past()
-            if number % 8 in (3, 5):
-                search.come_or_go()
-        for name in cluster.names:
-            log = cluster.log_path(name).read_text()
-            assert not any(bad in log for bad in ("Traceback", "internal_error", "state.differs"))
+        size, flags = 3 if SEED % 2 else 5, FLAGS[SEED % 3]
+        cluster = stack.enter_context(LocalCluster(size, data_dir=tmp_path / "own", flags=flags))
+        yield Search(cluster, Server("etcd", etcd), stack)
+        for log in cluster.directory.glob("*.log"):
+            text = log.read_text()
+            assert not any(bad in text for bad in ("Traceback", "internal_error", "state.differs"))
+
+
+def test_calls_at_once_come_to_what_they_do_one_by_one(search):
+    for number in range(2 * CALLS // AT_ONCE):
+        search.round()
+        if number % 8 in (3, 5):
+            search.come_or_go()
     assert all(search.seen[path] for path in (KV + "Txn", KV + "DeleteRange", REVOKE)), search.seen
+
+
+@pytest.mark.skipif(amount(True, False), reason="a search: RACOS_CAMPAIGN=1")
+def test_so_they_do_while_the_number_of_members_changes(search):
+    """Hashes and backups are made all the time. Large values are coded anew after each change."""
+    cluster, search.regroups = search.cluster, True
+    # Members die with the thread that started them: this one stays.
+    changer, readers = (search.stack.enter_context(ThreadPoolExecutor(n)) for n in (1, 5))
+
+    def until(change):
+        rounds = 3
+        while rounds:
+            rounds -= change.done()
+            read = partial(hash_and_back_up, revision=search.crowd.revisions[-1])
+            hashes = readers.map(read, list(search.members.values()))
+            search.round()
+            assert len(set(hashes) - {None}) <= 1
+        change.result()
+
+    search.round()
+    for _ in range(CALLS // 150):
+        if len(cluster.names) == 3:
+            until(changer.submit(add, cluster, 2, CHANGE_SECONDS))
+            cluster.wait_ready(PATIENCE_S)
+            for name in cluster.names[-2:]:
+                search.connect(name)
+        else:
+            for name in search.rng.sample(cluster.names, 2):
+                del search.members[name]
+                until(changer.submit(remove, cluster, name, CHANGE_SECONDS))
+
+
+def hash_and_back_up(member, revision):
+    """The hash; None if the members have changed meanwhile, or it is compacted."""
+    stub = MaintenanceStub(member.channel)
+    try:
+        hashed = stub.HashKV(pb.HashKVRequest(revision=revision), timeout=PATIENCE_S)
+        assert sum(len(part.blob) for part in stub.Snapshot(pb.SnapshotRequest(), timeout=60))
+    except grpc.RpcError as error:
+        if error.details() not in (COMPACTED.text, "etcdserver: request timed out"):
+            raise
+        return None
+    return hashed.hash
