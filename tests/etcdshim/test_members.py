@@ -9,7 +9,8 @@ import pytest
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
-from racos.mvcc.members.commands import MembersFound, Occupant
+from racos.errors import ServerStopped
+from racos.mvcc.members.commands import MemberLeave, MembersFound, Occupant
 from tests.etcdshim.fakes import Server, make_server
 
 NEW = "http://10.0.0.9:2380"
@@ -51,6 +52,29 @@ async def test_a_member_takes_the_place_of_another(server: Server) -> None:
     updated = await server.call("/etcdserverpb.Cluster/MemberUpdate", moved)
     assert isinstance(updated, pb.MemberUpdateResponse)
     assert [list(member.peerURLs) for member in updated.members][2] == ["http://10.0.0.11:1"]
+
+
+@pytest.mark.parametrize("has_left", [True, False])
+async def test_a_member_that_stops_while_it_removes_itself_says_whether_it_has_left(
+    server: Server, monkeypatch: pytest.MonkeyPatch, has_left: bool
+) -> None:
+    propose = MemoryBackend.propose
+
+    def until_it_leaves(backend, command):
+        if not isinstance(command, MemberLeave):
+            return propose(backend, command)
+        if has_left:
+            propose(backend, command)
+        raise ServerStopped
+
+    monkeypatch.setattr(MemoryBackend, "propose", until_it_leaves)
+    monkeypatch.setattr(MemoryBackend, "may_leave", lambda *_: True)
+    request = pb.MemberRemoveRequest(ID=server.backend.member_id)
+    if has_left:
+        removed = await server.call("/etcdserverpb.Cluster/MemberRemove", request)
+        assert [member.name for member in removed.members] == ["n2", "n3"]
+    else:
+        assert await refusal(server, "MemberRemove", request) == "etcdserver: server stopped"
 
 
 async def test_what_the_members_do_not_allow(server: Server) -> None:

@@ -114,6 +114,16 @@ def test_a_guard_has_its_value_while_readers_are_refused(monkeypatch):
     assert holds(cluster, guard(b"a", GREATER, b"0"))
 
 
+def test_more_values_than_readers_may_fetch_come_if_one_asks_for_them_all(monkeypatch):
+    """As the healer does for those of a batch."""
+    monkeypatch.setattr(values, "FETCHES_MAX", 2)
+    cluster = cluster_with({b"k%d" % number: b"%d" % number * 500 for number in range(5)})
+    kvs, read = cluster.driver(1).store.range(Range(b"k", b"l")).kvs, []
+    cluster.driver(1).load([kv.value for kv in kvs], read.append)
+    cluster.run(0.5)
+    assert [len(found) for found in read] == [5]
+
+
 def test_a_member_stops_while_a_guard_waits(monkeypatch):
     cluster = cluster_with({b"a": b"a" * 500})
     driver = cluster.driver(1)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
+from racos.errors import Unavailable
 from racos.mvcc.command import Put
 from racos.mvcc.members.commands import MemberLeave
 from tests.node.growing import Growing
@@ -38,6 +39,16 @@ def test_one_becomes_three() -> None:
         assert cluster.value(id_, b"a") == b"before"
         assert cluster.value(id_, b"b1") == b"after"
         assert cluster.value(id_, b"b3") == b"after"
+
+
+def test_a_backup_under_way_ends_with_the_generation() -> None:
+    """The next one's store would compact what it needs."""
+    cluster = Growing()
+    cluster.do(1, Put(b"a", b"before"))
+    view = cluster.driver(1).store.view()
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.reports
+    with pytest.raises(Unavailable):
+        view.version(b"a", 2)
 
 
 def test_who_leaves_stays_until_a_new_member_knows_how_far_the_former_one_spoke() -> None:
