@@ -84,6 +84,8 @@ async def test_what_the_members_do_not_allow(server: Server) -> None:
     assert await refusal(server, "MemberUpdate", pb.MemberUpdateRequest(ID=1)) == bad
     unknown = pb.MemberUpdateRequest(ID=9, peerURLs=["nonsense"])
     assert await refusal(server, "MemberUpdate", unknown) == "etcdserver: member not found"
+    nobody = pb.MemberRemoveRequest(ID=9)
+    assert await refusal(server, "MemberRemove", nobody) == "etcdserver: member not found"
     await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=3))
     with pytest.raises(GrpcError, match="not enough started members"):
         await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=1))

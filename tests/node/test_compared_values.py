@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import random
+import operator
 import tracemalloc
+from itertools import product
 
 import pytest
 
@@ -15,6 +16,7 @@ from racos.node.fragments.values import ValueCache
 from tests.node.cluster import Cluster
 
 EQUAL, GREATER, LESS, NOT_EQUAL = CompareResult
+SAYS = {EQUAL: operator.eq, GREATER: operator.gt, LESS: operator.lt, NOT_EQUAL: operator.ne}
 
 
 def guard(key, result, literal, end=b""):
@@ -50,26 +52,15 @@ def test_a_transaction_needs_a_value_of_the_one_before_and_another():
 
 
 def test_guards_come_to_what_the_bytes_say():
-    source = random.Random(1)
-    stem = b"m" * 500
-    texts = [stem + end for end in (b"", b"\0", b"\0\0", b"\1", b"\xff")]
+    texts = [b"m" * 500 + end for end in (b"", b"\0", b"\0\0", b"\xff")]
     stored = {b"%d" % number: text for number, text in enumerate(texts)}
-    cluster, seen = cluster_with(stored), set()
-    for _ in range(150):
-        key = source.choice(list(stored))
-        asked = [
-            (source.choice(list(CompareResult)), source.choice((b"", b"m", b"n", *texts)))
-            for _ in range(source.randint(1, 3))
-        ]
-        value = stored[key]
-        wanted = all(
-            {EQUAL: value == it, GREATER: value > it, LESS: value < it, NOT_EQUAL: value != it}[how]
-            for how, it in asked
-        )
-        guards = [guard(key, *each) for each in asked]
-        assert cluster.do(1, Txn(tuple(guards), (Put(b"!"),))).succeeded == wanted, (key, asked)
-        seen.add(wanted)
-    assert seen == {False, True}
+    cluster = cluster_with(stored)
+    for (key, value), (result, says) in product(stored.items(), SAYS.items()):
+        for literal in (b"", b"m", b"n", *texts):
+            # The first guard has the value loaded, which the second may not need.
+            guards = guard(key, GREATER, b"a"), guard(key, result, literal)
+            outcome = cluster.do(1, Txn(guards, (Put(b"!"),)))
+            assert outcome.succeeded == says(value, literal), (key, result, literal[498:])
 
 
 def test_the_guard_of_a_nested_transaction_has_its_own_literal():
