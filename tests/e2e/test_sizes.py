@@ -56,6 +56,15 @@ class Member:
         assert status.dbSizeInUse <= status.dbSize
         return Sizes(status.dbSize, status.dbSizeInUse)
 
+    def settled(self, in_use: float, share: float) -> Sizes:
+        """While another member is slow this one holds more than its own fragments."""
+        deadline = time.monotonic() + PATIENCE
+        while (found := self.sizes()).in_use > in_use * (1 + share):
+            assert time.monotonic() < deadline, found
+            time.sleep(0.05)
+        assert found.in_use >= in_use * (1 - share)
+        return found
+
     def await_in_use(self, is_reached: Callable[[int], bool]) -> int:
         """Compaction drops versions beside the traffic; never does more come into use meanwhile."""
         deadline = time.monotonic() + PATIENCE
@@ -81,11 +90,9 @@ def test_sizes_are_those_of_the_files_and_of_what_is_needed() -> None:
         empty = member.sizes()
         assert empty.in_use < 20_000
         member.fill()
-        once = member.sizes()
-        assert once.in_use == pytest.approx(KEYS * FRAGMENT, rel=0.05)
+        once = member.settled(KEYS * FRAGMENT, 0.05)
         revision = member.fill()
-        twice = member.sizes()
-        assert twice.in_use == pytest.approx(2 * KEYS * FRAGMENT, rel=0.05)
+        twice = member.settled(2 * KEYS * FRAGMENT, 0.05)
         assert twice.db == pytest.approx(on_disk(cluster, "n1"), rel=0.01)
         member.compact(revision)
         assert member.await_in_use(lambda used: used < 1.1 * once.in_use) > 0.9 * once.in_use
@@ -93,4 +100,4 @@ def test_sizes_are_those_of_the_files_and_of_what_is_needed() -> None:
         assert member.sizes().in_use < 20_000, "it is gone when the answer comes"
         assert member.sizes().db == pytest.approx(on_disk(cluster, "n1"), rel=0.01)
         member.put(b"huge", os.urandom(HUGE))
-        assert member.sizes().in_use == pytest.approx(HUGE // 2, rel=0.01)
+        member.settled(HUGE // 2, 0.01)
