@@ -115,6 +115,22 @@ def test_more_values_than_readers_may_fetch_come_if_one_asks_for_them_all(monkey
     assert [len(found) for found in read] == [5]
 
 
+def test_a_guard_is_decided_with_a_member_down():
+    cluster = cluster_with({b"a": b"m" * 500})
+    cluster.crash(0)
+    assert holds(cluster, guard(b"a", GREATER, b"l"))
+
+
+def test_a_guard_is_not_decided_by_a_damaged_fragment():
+    cluster = cluster_with({b"a": b"m" * 250 + b"x" * 250})
+    disk = cluster.disks[0]
+    for file in map(disk.open, disk.list()):
+        if (at := file.read(0, file.size()).find(b"m" * 250)) >= 0:
+            file.write(b"a", at)
+    assert holds(cluster, guard(b"a", GREATER, b"l"))
+    assert any("value.bad_fragment" in line for line in cluster.reports)
+
+
 def test_a_member_stops_while_a_guard_waits(monkeypatch):
     cluster = cluster_with({b"a": b"a" * 500})
     driver = cluster.driver(1)

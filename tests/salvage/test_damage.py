@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from racos.backup.source import Source
-from racos.mvcc.command import Put
+from racos.mvcc.command import Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.swaps import guarded
 from racos.node.log.records import Kind
 from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
@@ -34,6 +34,10 @@ def members(tmp_path: Path) -> list[Path]:
     for number, key in enumerate(KEYS):
         put = Put(key, key * (1 if key == SMALL else 100))
         cluster.do(0, guarded(put, 0, reads=True) if number % 2 else put)
+    return left_of(cluster, tmp_path)
+
+
+def left_of(cluster: Cluster, tmp_path: Path) -> list[Path]:
     cluster.run(1.0)
     for lane in range(3):
         cluster.crash(lane)
@@ -85,6 +89,18 @@ def test_a_batch_that_cannot_be_read(members: list[Path]) -> None:
     found, keys = run(*members)
     assert found.is_whole
     assert keys == set(KEYS)
+
+
+def test_a_guard_that_orders_a_large_value_needs_its_fragments(tmp_path: Path) -> None:
+    cluster = Cluster(3, 1, 2)
+    cluster.do(0, Put(b"large", b"m" * 500))
+    guard = Compare(CompareResult.GREATER, CompareTarget.VALUE, b"large", b"l")
+    cluster.do(0, Txn((guard,), (Put(b"won"),), (Put(b"lost"),)))
+    members = left_of(cluster, tmp_path)
+    found, keys = run(members[1], members[2])
+    assert (found.is_whole, keys) == (True, {b"large", b"won"})
+    found, _ = run(members[1])
+    assert (found.lost_writes, found.size) == (1, None)
 
 
 def test_what_was_decided_cannot_be_read(members: list[Path]) -> None:
