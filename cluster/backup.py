@@ -5,7 +5,7 @@ The flags of `restore` are those of `etcdutl snapshot restore`.
 
 from __future__ import annotations
 
-import os
+import sys
 from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
@@ -14,10 +14,12 @@ from typing import Annotated
 import typer
 
 from racos.tls.client import ClientTls
+from racos.whole_file import PRIVATE, is_special, whole_file
 
 from . import connection
 from .connection import CaCert, Cert, CertKey
 from .help import Commands
+from .interruption import interruptible
 from .spec import ClusterError
 
 snapshot_app = typer.Typer(
@@ -76,7 +78,7 @@ def restore_command(
     argv = [f"--{flag}={text}" for flag, text in flags.items() if text]
     try:
         config = parse(argv, {})
-        with Source(file, skip_hash_check=skip_hash_check) as source:
+        with interruptible(), Source(file, skip_hash_check=skip_hash_check) as source:
             made = restore(
                 source, config, bump_revision=bump_revision, mark_compacted=mark_compacted
             )
@@ -104,24 +106,20 @@ def save_command(
 
     from etcdshim.pb import rpc_pb2, rpc_pb2_grpc
 
-    draft = file.with_name(file.name + ".part")
-    with connection.channel(endpoint, ClientTls(cacert, cert, key)) as channel:
+    size = 0
+    with interruptible(), connection.channel(endpoint, ClientTls(cacert, cert, key)) as channel:
         stub = rpc_pb2_grpc.MaintenanceStub(channel)  # type: ignore[no-untyped-call]
         try:
             token = connection.log_in(channel, user) if user else ()
-            with draft.open("wb") as target:
+            with whole_file(file, PRIVATE) as target:
                 answers = stub.Snapshot(rpc_pb2.SnapshotRequest(), metadata=token)
-                blobs = (answer.blob for answer in answers)
-                for blob in _verified(blobs):
-                    target.write(blob)
-                target.flush()
-                os.fsync(target.fileno())
+                for blob in _verified(answer.blob for answer in answers):
+                    size += target.write(blob)
         except (grpc.RpcError, ValueError) as error:
-            draft.unlink(missing_ok=True)
             reason = error.details() if isinstance(error, grpc.Call) else str(error)
             raise ClusterError(f"{endpoint}: {reason}") from None
-    draft.rename(file)
-    print(f"saved {file.stat().st_size} bytes to {file}")
+    # A pipe may be the standard output itself.
+    print(f"saved {size} bytes to {file}", file=sys.stderr if is_special(file) else sys.stdout)
 
 
 @snapshot_app.command("status")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from .interruption import interruptible
 from .spec import ClusterError
 
 if TYPE_CHECKING:
@@ -43,7 +44,8 @@ def salvage_command(
             print(f"racos salvage {text}", file=sys.stderr, flush=True)
 
     try:
-        found = salvage(directories, to, accept_loss=accept_loss, progress=progress)
+        with interruptible():
+            found = salvage(directories, to, accept_loss=accept_loss, progress=progress)
     except NotSalvaged as error:
         raise ClusterError(str(error)) from None
     print("\n".join(describe(found)))

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import os
-import shutil
-import signal
 import stat
 import sys
 import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
-from io import FileIO
 from pathlib import Path
-from types import FrameType
 from typing import IO, TYPE_CHECKING, Annotated, Final, TypeAlias
 
 import typer
 
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
+from racos.whole_file import is_special, whole_file
 
 from .connection import CaCert, Cert, CertKey, Password
+from .interruption import interruptible
 from .spec import ClusterError
 
 if TYPE_CHECKING:
@@ -140,10 +138,10 @@ def _client(
     from racos.client.outcomes import ClientError, Refused, Unknown
     from racos.client.plain import Client
 
-    before = signal.signal(signal.SIGTERM, _interrupt)
     caller = f"{user}:{password}" if user and ":" not in user else user
     try:
-        with Client(endpoints, tls=ClientTls(cacert, cert, key), user=caller) as client:
+        tls = ClientTls(cacert, cert, key)
+        with interruptible(), Client(endpoints, tls=tls, user=caller) as client:
             yield client
     except Refused as refused:
         hint = ""
@@ -161,8 +159,6 @@ def _client(
         raise ClusterError(f"{name}: {error}") from None
     except (TlsFileError, ValueError) as error:
         raise ClusterError(str(error)) from None
-    finally:
-        signal.signal(signal.SIGTERM, before)
 
 
 @contextmanager
@@ -237,7 +233,7 @@ def _fetch(client: Client, name: str, revision: int, file: str) -> None:
             _write(download, file)
             return
         except Compacted:
-            if revision or file == STREAM or not left:
+            if revision or file == STREAM or is_special(Path(file)) or not left:
                 raise ClusterError(
                     f"{name}: it was replaced, and its history compacted, while it was read: "
                     "what came is not whole; ask again"
@@ -250,24 +246,11 @@ def _write(download: PlainDownload, file: str) -> None:
         with open(sys.stdout.fileno(), "wb", 0, closefd=False) as target:
             _copy(download, target, file)
         return
-    path = Path(file).resolve()
-    if path.exists() and not path.is_file():  # a device or a pipe, which nothing may replace
-        with path.open("wb", 0) as target:
-            _copy(download, target, file)
-        return
-    draft = path.with_name(f"{path.name}.{os.getpid()}.part")
-    try:
-        with draft.open("wb", 0) as target:
-            if path.exists():
-                shutil.copymode(path, draft)
-            _copy(download, target, file)
-            os.fsync(target.fileno())
-        draft.rename(path)
-    finally:
-        draft.unlink(missing_ok=True)
+    with whole_file(Path(file)) as whole:
+        _copy(download, whole, file)
 
 
-def _copy(download: PlainDownload, target: FileIO, file: str) -> None:
+def _copy(download: PlainDownload, target: IO[bytes], file: str) -> None:
     for piece in download:
         left = memoryview(piece)
         try:
@@ -277,7 +260,3 @@ def _copy(download: PlainDownload, target: FileIO, file: str) -> None:
             raise typer.Exit(1) from None
         except OSError as error:
             raise ClusterError(f"{file}: {error.strerror}") from None
-
-
-def _interrupt(_number: int, _frame: FrameType | None) -> None:
-    raise KeyboardInterrupt

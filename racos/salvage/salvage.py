@@ -9,7 +9,6 @@ left out only if that was asked for.
 from __future__ import annotations
 
 import asyncio
-import os
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
@@ -29,6 +28,7 @@ from racos.salvage.state import State, common_generations
 from racos.salvage.survivor import BadIndex, Progress, Survivor
 from racos.salvage.values import Values
 from racos.storage.identity import DirectoryLock, Identity, IdentityError
+from racos.whole_file import PRIVATE, is_special, whole_file
 
 __all__ = ["NotSalvaged", "Salvaged", "Source", "salvage"]
 
@@ -88,6 +88,8 @@ def salvage(
     `is_locked`: the caller holds the directories' locks. Raises NotSalvaged or OSError; no backup
     is there then, and `target` is as it was.
     """
+    if is_special(target):  # the work is done beside it
+        raise NotSalvaged(f"{target}: not a file: give the name of one")
     with ExitStack() as stack:
         survivors: list[Survivor] = []
         for directory, identity in _identities(directories):
@@ -258,20 +260,13 @@ class _Run:
     async def _write(self) -> int:
         """The backup; its size in bytes."""
         store = self._state.store
-        draft = self._target.with_name(f"{self._target.name}.part")
         snapshot = Snapshot(store.view(), self._load, self._facts(), leave_out=self._is_lost)
         try:
             await snapshot.prepare()
-            with draft.open("wb") as file:
+            with whole_file(self._target, PRIVATE, ".part") as file:
                 async for block in snapshot.blocks():
                     file.write(block)
                     self._progress(f"has written {file.tell()} of {snapshot.size} bytes")
-                file.flush()
-                os.fsync(file.fileno())
-            draft.rename(self._target)
-        except BaseException:
-            draft.unlink(missing_ok=True)
-            raise
         finally:
             snapshot.close()
         return self._target.stat().st_size

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import os
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -13,6 +12,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from racos.whole_file import PRIVATE, whole_file
 
 __all__ = ["Authority", "Pair", "self_signed"]
 
@@ -32,7 +33,7 @@ class Pair(NamedTuple):
         secret = self.key.private_bytes(
             pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
-        _write(key_file, secret, 0o600)
+        _write(key_file, secret, PRIVATE)
         _write(cert_file, self.certificate.public_bytes(pem), 0o644)
 
 
@@ -140,8 +141,5 @@ def _usage(*, signs_others: bool) -> x509.KeyUsage:
 
 
 def _write(path: Path, data: bytes, mode: int) -> None:
-    draft = path.with_name(f"{path.name}.new")
-    draft.unlink(missing_ok=True)
-    with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+    with whole_file(path, mode, ".new") as file:
         file.write(data)
-    draft.replace(path)
