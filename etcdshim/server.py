@@ -40,6 +40,7 @@ from etcdshim.rpc.listen import Keepalive, check, serve
 from etcdshim.rpc.wire import AsgiApp
 from etcdshim.timekeeper import Timekeeper
 from racos import __version__
+from racos.backup.draft import is_unfinished
 from racos.backup.source import BackupError
 from racos.errors import MemberRemoved, ShelfError, Unavailable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
@@ -250,6 +251,10 @@ def run(
             config = _begin_alone(config)
         if (config.data_dir / "member").exists():
             _take_over(config)
+        if is_unfinished(config.data_dir):
+            raise BackupError(
+                f"{config.data_dir}: a restore into it has not ended: wait for it, or run it again"
+            )
         if config.force_new_cluster and not is_interrupted:
             config = _begin_alone(config)
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:

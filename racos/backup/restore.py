@@ -6,17 +6,18 @@ nothing else is special about it: it replays them, serves them to one that is be
 fragments and codes values as any other. The pieces depend on the file and on the cluster's shape
 alone, so all members that are restored from one file have the same ones.
 
-The directory gets its name when it is complete, so that what a crash leaves is not taken for one.
+The files get their places when they are complete, so nobody starts from what a crash leaves.
 """
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from racos.backup.draft import DRAFT, install, is_unfinished
 from racos.backup.source import BackupError, Source, State
 from racos.core.messages import AppliedRecord, PayRecord
 from racos.core.quorum import Quorum
@@ -29,7 +30,7 @@ from racos.node.requests.batch_codec import BatchEncoder
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity, identify, remember
 from racos.storage.disk import OsDisk
-from racos.storage.identity import DirectoryLock
+from racos.storage.identity import IDENTITY_NAME, LOCK_NAME, DirectoryLock
 from racos.storage.log import Log
 from racos.storage.vow import open_vow
 
@@ -42,6 +43,7 @@ _PIECE_LEASES_MAX = 10_000
 _PIECE_ACCOUNTS_MAX = 1000
 _QUEUE_BYTES_MAX = 16 << 20
 _REVISION_MAX = (1 << 63) - 1
+_OF_A_VOLUME = "lost+found"
 
 
 class Restored(NamedTuple):
@@ -64,27 +66,50 @@ def restore(
 ) -> Restored:
     """Restore into config.data_dir, which must be empty or not there.
 
-    Raises BackupError, BadDatabase, ConfigError, IdentityError, LogError or OSError; nothing is at
+    Raises BackupError, BadDatabase, ConfigError, IdentityError, LogError or OSError; nothing is in
     config.data_dir then. `progress` is told now and then how many versions are written.
     """
     if mark_compacted != (bump_revision > 0):
         raise BackupError("--mark-compacted required if --revision-bump > 0")
     state = _bumped(source.state(), bump_revision)
     target = config.data_dir
-    if target.exists() and (not target.is_dir() or any(target.iterdir())):
-        raise BackupError(f'data-dir "{target}" not empty or could not be read')
-    draft = target.with_name(target.name + ".restoring")
-    if draft.exists():
-        shutil.rmtree(draft)  # of an attempt that did not end
-    draft.mkdir(parents=True, mode=0o700)
-    try:
-        versions = write_member(draft, source, state, (), config, progress)
-        os.rename(draft, target)
-    except BaseException:
-        shutil.rmtree(draft, ignore_errors=True)
-        raise
-    OsDisk(target.parent).sync_directory()
+    _check_empty(target)
+    is_new = not target.exists()
+    with DirectoryLock(target):
+        _check_empty(target)  # another one may have had the lock until now
+        try:
+            _clear(target)  # of an attempt that did not end
+            versions = write_member(target / DRAFT, source, state, (), config, progress)
+            install(target)
+        except BaseException:
+            with suppress(OSError):
+                (target / IDENTITY_NAME).unlink(missing_ok=True)
+                _clear(target)
+                (target / LOCK_NAME).unlink()
+                if is_new:
+                    target.rmdir()
+            raise
     return Restored(target, versions, len(state.leases), state.revision, state.compact_revision)
+
+
+def _check_empty(target: Path) -> None:
+    """Raise BackupError unless all that is there may go, or is not in the way."""
+    known = {LOCK_NAME, _OF_A_VOLUME}
+    if is_unfinished(target):
+        known.add(DRAFT)
+        if (target / DRAFT / IDENTITY_NAME).exists():
+            known.add(LOG_FOLDER)  # it was moved already
+    if target.exists() and (
+        not target.is_dir() or any(each.name not in known for each in target.iterdir())
+    ):
+        raise BackupError(f'data-dir "{target}" not empty or could not be read')
+
+
+def _clear(target: Path) -> None:
+    """The draft last: it tells whose the log is."""
+    for name in (LOG_FOLDER, DRAFT):
+        if (target / name).exists():
+            shutil.rmtree(target / name)
 
 
 def _bumped(state: State, bump: int) -> State:

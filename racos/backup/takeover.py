@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import json
 import logging
-import os
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -18,6 +17,7 @@ from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
+from racos.backup.draft import DRAFT, install
 from racos.backup.member import EtcdMember, has_etcd
 from racos.backup.reader import BadDatabase, Database
 from racos.backup.restore import write_member
@@ -34,7 +34,6 @@ __all__ = ["Requests", "take_over"]
 
 log = logging.getLogger(__name__)
 
-_DRAFT = "restoring"
 _NOTE = "etcd.json"
 _GUIDE = "docs/backup.md tells how to move from etcd"
 
@@ -57,8 +56,7 @@ def take_over(config: NodeConfig, read: _Read) -> str:
     target = config.data_dir
     if not has_etcd(target):
         return ""
-    draft = target / _DRAFT
-    is_begun = (draft / IDENTITY_NAME).exists()
+    is_begun = (target / DRAFT / IDENTITY_NAME).exists()
     if (target / IDENTITY_NAME).exists() or ((target / LOG_FOLDER).exists() and not is_begun):
         return _compare(target, read)
     with DirectoryLock(target):
@@ -71,11 +69,7 @@ def take_over(config: NodeConfig, read: _Read) -> str:
                     f"etcd's data cannot be taken over: {error}; start etcd on {target} once more "
                     f"and stop it, or restore a snapshot: {_GUIDE}"
                 ) from None
-        for name in (LOG_FOLDER, _NOTE, IDENTITY_NAME):
-            if (draft / name).exists():
-                os.rename(draft / name, target / name)
-                OsDisk(target).sync_directory()
-        shutil.rmtree(draft, ignore_errors=True)
+        install(target, _NOTE)
     return told
 
 
@@ -104,7 +98,7 @@ def _compare(target: Path, read: _Read) -> str:
 def _write(config: NodeConfig, read: _Read) -> str:
     """Make the member's files in the draft."""
     target = config.data_dir
-    draft = target / _DRAFT
+    draft = target / DRAFT
     log.info("takeover.begin %s", target / "member")
     with EtcdMember(target) as member:
         requests = read(member.requests)

@@ -13,6 +13,7 @@ from racos.storage.disk import OsDisk
 
 __all__ = [
     "IDENTITY_NAME",
+    "LOCK_NAME",
     "DirectoryLock",
     "Identity",
     "IdentityError",
@@ -27,7 +28,7 @@ __all__ = [
 IDENTITY_VERSION = 3
 IDENTITY_NAME = "identity.json"
 _TEMPORARY = "identity.json.new"
-_LOCK = "LOCK"
+LOCK_NAME = "LOCK"
 _HINT = (
     "; it was made before directories named the members: start it once with the --initial-cluster "
     "and --initial-cluster-token of then, and they may change afterwards"
@@ -66,7 +67,7 @@ class DirectoryLock:
     def __init__(self, directory: str | os.PathLike[str]) -> None:
         """Make the directory (mode 0700) if it is missing, and lock it. IdentityError if taken."""
         try:
-            path = OsDisk(directory).path(_LOCK)
+            path = OsDisk(directory).path(LOCK_NAME)
             self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise IdentityError(f"data directory {directory}: {error.strerror}") from None
@@ -78,7 +79,7 @@ class DirectoryLock:
         if no process ever used the directory."""
         lock = cls.__new__(cls)
         try:
-            lock._fd = os.open(Path(directory) / _LOCK, os.O_RDONLY | os.O_CLOEXEC)
+            lock._fd = os.open(Path(directory) / LOCK_NAME, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError:
             return None
         except OSError as error:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
 from racos.backup.contents import GHOST, revision_key
+from racos.backup.draft import is_unfinished
 from racos.backup.reader import BadDatabase
 from racos.backup.restore import Restored, restore
 from racos.backup.source import BackupError, Source
@@ -44,6 +46,7 @@ from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import identify
 from racos.pb import backup_pb2 as pb
 from racos.storage.disk import OsDisk
+from racos.storage.identity import IdentityError
 from racos.storage.log import Log
 from tests.backup.files import backup, save, sealed, settle, written
 from tests.node.cluster import Port
@@ -238,10 +241,67 @@ def test_a_broken_off_attempt_leaves_nothing(path: Path, tmp_path: Path) -> None
     with pytest.raises(BadDatabase):
         restored(save(tmp_path / "bad", sealed(half)), config)
     assert sorted(each.name for each in tmp_path.iterdir()) == ["backup", "bad"]
-    (tmp_path / "d.restoring").mkdir()
-    (tmp_path / "d.restoring" / "left").write_bytes(b"x")
-    restored(path, config)
-    assert not (tmp_path / "d.restoring").exists()
+    (tmp_path / "d").mkdir()
+    with pytest.raises(BadDatabase):
+        restored(tmp_path / "bad", config)
+    assert list((tmp_path / "d").iterdir()) == []
+
+
+def test_a_restore_that_was_killed_is_done_again(path, store, tmp_path, monkeypatch) -> None:
+    target, left = tmp_path / "d", []
+
+    def sync(_disk) -> None:
+        left.append(shutil.copytree(target, tmp_path / f"left-{len(left)}"))
+
+    with monkeypatch.context() as patched:
+        patched.setattr(OsDisk, "sync_directory", sync)
+        restored(path, config_of("n1", target))
+    assert [is_unfinished(each) for each in left] == [True] * (len(left) - 1) + [False]
+    assert (left[-2] / LOG_FOLDER).exists()
+    for directory in left:
+        config = config_of("n1", directory)
+        if is_unfinished(directory):
+            restored(path, config)
+        assert start(config).store.revision == store.revision
+
+
+@pytest.mark.parametrize("name", ["link", ".", "volume"])
+def test_an_empty_directory_is_filled_not_replaced(
+    path, store, tmp_path, monkeypatch, name
+) -> None:
+    real = tmp_path / "volume"
+    (real / "lost+found").mkdir(parents=True)
+    (tmp_path / "link").symlink_to(real)
+    monkeypatch.chdir(real if name == "." else tmp_path)
+    before = real.stat().st_ino
+    restored(path, config_of("n1", Path(name)))
+    assert real.stat().st_ino == before
+    assert (real / "lost+found").exists()
+    assert start(config_of("n1", real)).store.revision == store.revision
+
+
+@pytest.mark.parametrize("names", [["log/x"], ["log/x", "restoring/x"], ["restoring/x", "mine"]])
+def test_what_no_restore_left_is_not_removed(path: Path, tmp_path: Path, names) -> None:
+    target = tmp_path / "d"
+    for name in names:
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        (target / name).touch()
+    before = sorted(target.rglob("*"))
+    with pytest.raises(BackupError, match="not empty"):
+        restored(path, config_of("n1", target))
+    assert sorted(target.rglob("*")) == before
+
+
+def test_a_restore_under_way_is_not_disturbed(path: Path, store: Store, tmp_path: Path) -> None:
+    config = config_of("n1", tmp_path / "d")
+
+    def again(_versions: int) -> None:
+        with pytest.raises(IdentityError, match="in use by another process"):
+            restored(path, config)
+
+    with Source(path) as source:
+        restore(source, config, progress=again)
+    assert start(config).store.revision == store.revision
 
 
 def test_without_a_hash(tmp_path: Path) -> None:

@@ -1,0 +1,135 @@
+"""Where people have backups and values written and restored: volumes, pipes, links, full disks."""
+
+import os
+import stat
+import subprocess
+import sys
+import threading
+from contextlib import closing
+
+import pytest
+
+from cluster.supervisor import LocalCluster
+from tests.e2e.backups import racos
+from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve
+from tests.robustness.small_disk import Tmpfs
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+VALUE = b"0123456789" * 20_000
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    with LocalCluster(1) as cluster:
+        file = tmp_path_factory.mktemp("value") / "value"
+        file.write_bytes(VALUE)
+        assert racos("put", "k", str(file), "--endpoints", cluster.endpoints()[0]).code == 0
+        yield cluster
+
+
+@pytest.fixture(params=["save", "get"])
+def write(request, node):
+    """The words of a command that writes VALUE, and maybe more, to the file that follows them."""
+    if request.param == "save":
+        return "snapshot", "save", "--endpoint", node.endpoints()[0]
+    return "get", "--endpoints", node.endpoints()[0], "k"
+
+
+@pytest.fixture
+def volume(tmp_path):
+    try:
+        disk = Tmpfs(tmp_path / "volume", 4 << 20)
+    except OSError as error:
+        pytest.skip(str(error))
+    with closing(disk):
+        yield disk
+
+
+def run(*words, before=()):
+    command = [*before, sys.executable, "-m", "cluster.cli", *map(str, words)]
+    return subprocess.run(
+        command, cwd=ROOT, env=CLEAN, capture_output=True, timeout=60, check=False
+    )
+
+
+def test_a_link_to_the_standard_output(write, tmp_path):
+    link = tmp_path / "stdout"
+    link.symlink_to("/proc/self/fd/1")
+    done = run(*write, link)
+    assert done.returncode == 0, done.stderr
+    assert link.is_symlink()
+    assert VALUE in done.stdout
+    assert b"saved" not in done.stdout
+
+
+def test_a_named_pipe(write, tmp_path):
+    pipe, read = tmp_path / "pipe", []
+    os.mkfifo(pipe)
+    reader = threading.Thread(target=lambda: read.append(pipe.read_bytes()), daemon=True)
+    reader.start()
+    assert run(*write, pipe).returncode == 0
+    reader.join(10)
+    assert pipe.is_fifo()
+    assert VALUE in read[0]
+
+
+def test_a_link_to_a_file_is_followed(write, tmp_path):
+    (tmp_path / "link").symlink_to("real")
+    assert run(*write, tmp_path / "link").returncode == 0
+    assert (tmp_path / "link").is_symlink()
+    assert VALUE in (tmp_path / "real").read_bytes()
+
+
+def test_places_that_take_no_file(write, tmp_path):
+    for path, why in (
+        (tmp_path, "Is a directory"),
+        (".", "Is a directory"),
+        (tmp_path / "none" / "file", "No such file or directory"),
+    ):
+        assert racos(*write, str(path)) == (1, "", f"racos: {path}: {why}\n")
+    assert contents(tmp_path) == {}
+
+
+def test_a_full_disk_keeps_the_file_that_was_there(write, volume, tmp_path):
+    (volume.inside / "file").write_bytes(b"old")
+    volume.fill()
+    before = sorted(os.listdir(volume.inside))
+    file = tmp_path / "volume" / "file"
+    done = run(*write, file, before=volume.prefix)
+    assert done.stderr.decode() == f"racos: {file}: No space left on device\n"
+    assert done.returncode == 1
+    assert sorted(os.listdir(volume.inside)) == before
+    assert (volume.inside / "file").read_bytes() == b"old"
+
+
+def test_only_its_owner_reads_a_backup(tmp_path):
+    saved, salvaged = tmp_path / "saved", tmp_path / "salvaged"
+    saved.touch(0o644)
+    with LocalCluster(1) as cluster:
+        assert run("snapshot", "save", saved, "--endpoint", cluster.endpoints()[0]).returncode == 0
+        cluster.kill("n1")
+        assert run("salvage", cluster.data_path("n1"), "--to", salvaged).returncode == 0
+    assert [stat.S_IMODE(file.stat().st_mode) for file in (saved, salvaged)] == [0o600] * 2
+
+
+def test_salvage_replaces_nothing_but_a_file(tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    for target in (str(tmp_path / "pipe"), "."):
+        told = racos("salvage", str(tmp_path), "--to", target)
+        assert told == (1, "", f"racos: {target}: not a file: give the name of one\n")
+
+
+def test_a_restore_into_a_mounted_volume(node, volume, tmp_path):
+    backup = tmp_path / "backup.db"
+    assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0
+    done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
+    assert done.returncode == 0, done.stderr
+    assert sorted(os.listdir(volume.inside)) == ["LOCK", "identity.json", "log"]
+
+
+def test_no_node_begins_empty_where_a_restore_was_killed(node, tmp_path):
+    (tmp_path / "restoring").mkdir()
+    told = refusal(serve(node.spec.node_flags(node.spec.nodes[0], tmp_path)))
+    assert told.endswith("a restore into it has not ended: wait for it, or run it again")
+    assert contents(tmp_path) == {"restoring": None}
