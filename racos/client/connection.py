@@ -52,7 +52,7 @@ _REFUSALS = frozenset(
         grpc.StatusCode.RESOURCE_EXHAUSTED,
     }
 )
-_ETCD = "etcdserver: "
+_OF_A_MEMBER = ("etcdserver: ", "grpc: received message larger than max")
 _COMPLAINT_SECONDS = 0.1
 _BEFORE_REASON = re.compile(r".*last error: \w+: (ipv[46]:\S+: )?", re.DOTALL)
 _STATUS = re.compile(r"rpc error: code = (?P<code>\w+) desc = (?P<text>.*)", re.DOTALL)
@@ -270,7 +270,7 @@ class Connection:
 
     def _reason(self, member: Member, error: grpc.aio.AioRpcError) -> Exception:
         code, text = error.code(), error.details() or ""
-        if code in _REFUSALS and text.startswith(_ETCD):
+        if code in _REFUSALS and text.startswith(_OF_A_MEMBER):
             if text != _BUSY:
                 return Rejected(text)
             self._leave(member)

@@ -73,6 +73,12 @@ class TestWrites:
         with pytest.raises(Refused, match="etcdserver: key is not provided"):
             await client.put("", "")
 
+    @pytest.mark.parametrize(("size", "text"), [(1_800_000, "too large"), (3 << 20, "than max")])
+    async def test_a_request_above_the_limit_is_refused(self, client, size, text) -> None:
+        with pytest.raises(Refused, match=text):
+            await client.write([Put("t/large", bytes(size))])
+        assert await client.get("t/large") is None
+
     async def test_without_a_server_nothing_is_sent(self) -> None:
         with socket.socket() as deaf:
             deaf.bind(("127.0.0.1", 0))
