@@ -22,6 +22,7 @@ __all__ = ["Receiver"]
 _LOG: Final = logging.getLogger("racos.mqtt")
 _BYTES_MAX: Final = 1 << 20  # of a transaction with more than one message
 _LAST_SECONDS: Final = 10.0
+_UNFIT: Final = ("too large", "larger than max", "too many operations", "key is not provided")
 
 
 class Receiver:
@@ -96,14 +97,14 @@ class Receiver:
         return messages, None, True
 
     async def _write(self, messages: Sequence[aiomqtt.Message], modern: bool) -> None:
-        """Raises Refused if this user may not."""
+        """Raises Refused unless a message itself is the reason: the broker keeps it then."""
         operations = [
             self._operation(message, modern) for message in messages if self._is_wanted(message)
         ]
         try:
             await self._store.write(operations)
         except Refused as error:
-            if "permission denied" in str(error):
+            if not any(text in error.text for text in _UNFIT):
                 raise
             if len(messages) > 1:
                 for message in messages:

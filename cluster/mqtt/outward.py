@@ -76,6 +76,7 @@ class Sender:
                     revision = await self._send_all(pipeline, position)
                 except Compacted:
                     _LOG.warning("the state was compacted while it was sent; beginning again")
+                    position = await self._ledger.position()  # what was sent may be gone since
                     continue
             answers = asyncio.Queue[Seen | None](_ANSWERS_MAX)
             async with asyncio.TaskGroup() as group:

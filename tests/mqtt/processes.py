@@ -43,14 +43,17 @@ class Process:
     def end(self, number: signal.Signals = signal.SIGKILL) -> int:
         """The exit code."""
         self.tell(number)
+        return self.wait()
+
+    def wait(self) -> int:
+        """The exit code."""
         assert self._running is not None
         return self._running.wait(PATIENCE)
 
     def wait_end(self) -> int:
         """The exit code of one that is expected to end by itself."""
         Process.start(self)
-        assert self._running is not None
-        return self._running.wait(PATIENCE)
+        return self.wait()
 
     def __enter__(self) -> Self:
         self.start()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import signal
 import time
@@ -13,10 +14,15 @@ import grpc
 import pytest
 
 from cluster import connection
+from cluster.mqtt.outward import Sender
+from cluster.mqtt.settings import Broker as Place
+from cluster.mqtt.settings import Settings, Version
+from cluster.mqtt.store import Store
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
 from racos.tls.client import ClientTls
+from tests.e2e.backups import etcdctl
 
 from .kills import campaign
 from .listener import Listener, retained
@@ -272,6 +278,68 @@ def test_a_message_waits_for_space(
             keys.alarm(pb.AlarmRequest.DEACTIVATE)
         bridge.wait_logged("racos answers again")
         assert keys.below("/full/") == {b"/full/a": b"1"}
+
+
+def test_messages_that_are_too_large_are_named_and_the_bridge_goes_on(
+    member: LocalCluster, broker: Broker, keys: Keys, tmp_path: Path
+) -> None:
+    options = ("--name=huge", "--subscribe=huge/#", "--into=/huge/{name}")
+    with (
+        Bridge(tmp_path / "log", broker, member.endpoints(), *options) as bridge,
+        Listener(broker.port, "none") as client,
+    ):
+        bridge.wait_logged("subscribed")
+        for name, size in (("a", 1_800_000), ("b", 3 << 20), ("c", 1)):
+            client.publish(f"huge/{name}", b"x" * size)
+        wait_until(lambda: keys.below("/huge/") == {b"/huge/c": b"x"}, "the last one")
+        for name in "ab":
+            bridge.wait_logged(f"racos refused the message of topic huge/{name}")
+
+
+def test_a_bridge_that_is_not_let_in_any_more_drops_no_message(broker, tmp_path) -> None:
+    options = ("--name=shut", "--subscribe=shut/#", "--into=/shut/{name}")
+    with (
+        LocalCluster(1) as own,
+        Bridge(tmp_path / "log", broker, own.endpoints(), *options) as bridge,
+        Listener(broker.port, "none") as client,
+    ):
+        bridge.wait_logged("subscribed")
+        there = f"--endpoints={own.endpoint('n1')}"
+        for line in ("user add root:x", "user grant-role root root", "auth enable"):
+            etcdctl(there, *line.split())
+        client.publish("shut/a", b"1")
+        bridge.wait_logged("racos: etcdserver: user name is empty")
+        assert bridge.wait() == 1
+        if MOSQUITTO is not None:  # the small broker does not send it again
+            etcdctl(there, "--user=root:x", "auth", "disable")
+            bridge.start()
+            wait_until(lambda: etcdctl(there, "get", "/shut/a") == "/shut/a\n1\n", "the message")
+
+
+async def test_a_key_that_goes_while_all_are_sent_leaves_no_message(member, broker, keys) -> None:
+    class Compacting(Store):
+        async def pages(self, start, end, **options):
+            async for page in super().pages(start, end, **options):
+                yield page
+                if start == b"/all/" and keys.has(b"/all/00"):
+                    keys.delete("/all/00")
+                    keys.compact(keys.put("/all/19", b"1"))
+
+    for number in range(20):
+        keys.put(f"/all/{number:02}", b"1")
+    version = Version("3.1.1" if broker.options else "5")
+    place = Place.read(broker.url, "", ClientTls(), version)
+    settings = Settings.read("all", place, ("/all/", "all/{name}"), (None, None))
+    store, stopping = Compacting(member.endpoints(), ClientTls(), "", ""), asyncio.Event()
+    sender = Sender(settings, settings.outward, store)
+    sending = asyncio.create_task(sender.run(await sender.connect(), stopping))
+    try:
+        wanted = {f"all/{number:02}": b"1" for number in range(1, 20)}
+        await asyncio.to_thread(settled, broker.port, "all/#", wanted)
+    finally:
+        stopping.set()
+        await sending
+        await store.close()
 
 
 def test_another_subscription_replaces_the_first(
