@@ -8,7 +8,6 @@ import time
 from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
-from types import FrameType
 from typing import TYPE_CHECKING, Annotated, NoReturn
 
 import typer
@@ -191,7 +190,7 @@ def up(
         print("\n".join(cluster.exports()))
         return
     if not detach:
-        signal.signal(signal.SIGTERM, _interrupt)
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
     ran = [name for name in cluster.names if cluster.state(name) is not State.GONE]
     try:
         _start_and_report(cluster)
@@ -477,7 +476,3 @@ def _tell_of_ends(cluster: LocalCluster) -> NoReturn:
             elif name not in gone:
                 gone.add(name)
                 print(f"{name} ended: {current.last_log_line(name)}", file=sys.stderr)
-
-
-def _interrupt(_number: int, _frame: FrameType | None) -> None:
-    raise KeyboardInterrupt

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import secrets
 import socket
+from collections.abc import Generator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -160,6 +163,17 @@ def port_range() -> tuple[int, int]:
     if not (first.isdecimal() and last.isdecimal() and 1 <= int(first) <= int(last) <= 65535):
         raise ClusterError(f"{PORTS_VARIABLE} is {text!r}: want FIRST-LAST, such as 20000-21000")
     return int(first), int(last) + 1
+
+
+@contextmanager
+def locked(directory: Path) -> Generator[None]:
+    """No other command changes the state file meanwhile; each takes a moment for it."""
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def save(directory: Path, spec: ClusterSpec, pids: dict[str, Pid]) -> None:

@@ -36,6 +36,7 @@ from .spec import (
     is_free,
     lay_out,
     load,
+    locked,
     next_node,
     save,
 )
@@ -387,7 +388,8 @@ class Supervisor:
         _, pids = load(self.directory)
         boot = boot_id()
         for name, pid in pids.items():
-            if pid.boot == boot and self.state(name) is State.GONE:
+            own = self._processes.get(name)  # of one that was added since, nothing is known
+            if pid.boot == boot and (own is None or own.state() is State.GONE):
                 self._processes[name] = Process(pid.pid, pid.start_ticks, pid.log_start)
 
     def _save(self) -> None:
@@ -396,7 +398,15 @@ class Supervisor:
             name: Pid(process.pid, process.start_ticks, boot, process.log_start)
             for name, process in self._processes.items()
         }
-        save(self.directory, self.spec, pids)
+        with locked(self.directory):
+            if (self.directory / STATE_FILE).exists():  # others may have started nodes meanwhile
+                known = load(self.directory)[1]
+                pids |= {name: pid for name, pid in known.items() if self._is_newer(name, pid)}
+            save(self.directory, self.spec, pids)
+
+    def _is_newer(self, name: str, pid: Pid) -> bool:
+        own = self._processes.get(name)
+        return pid.boot == boot_id() and (own is None or pid.start_ticks > own.start_ticks)
 
     def _node(self, name: str) -> NodeSpec:
         return self.spec.node(name)

@@ -317,9 +317,26 @@ def test_a_foreground_cluster_tells_of_ends_and_stops_when_interrupted(
         assert foreground.stdout.readline().startswith("export ETCDCTL_ENDPOINTS=")
         cluster = LocalCluster.open(data_dir)
         left = Process(cluster.pid("n1"), cluster._processes["n1"].start_ticks)
+        cluster.command = lambda node: standin_command(cluster, node)
+        added = cluster.add()  # as from another terminal
+        cluster.start(added)
         cluster.kill("n2")
         while foreground.stderr.readline() != "n2 ended: n2 listens\n":
             assert foreground.poll() is None
         foreground.send_signal(number)
-        assert foreground.wait(WAIT) == 0
+        ended = foreground.wait(WAIT), cluster.state(added)
+    cluster.stop_all()
+    assert ended == (0, State.GONE)
     assert left.state() is State.GONE
+
+
+def test_commands_at_the_same_time_forget_no_node(terminal: Terminal) -> None:
+    terminal.up()
+    terminal.run("stop", "n1", "n2")
+    one, other = (LocalCluster.open(terminal.data_dir) for _ in range(2))
+    try:
+        one.start("n1")
+        other.start("n2")
+        assert terminal.run("status").count("running") == 3
+    finally:
+        one.stop_all()
