@@ -13,6 +13,7 @@ from typing import Annotated, Final
 import typer
 
 import racos
+from racos.unix_socket import socket_path
 
 from .help import Commands
 from .spec import ClusterError
@@ -20,8 +21,11 @@ from .spec import ClusterError
 UNITS: Final = Path("etc/systemd/system")
 SETTINGS: Final = Path("etc/racos")
 _RUNNING: Final = Path("/run/systemd/system")  # there where systemd started the machine
+_DEVICES: Final = Path("/dev")
 _SYSTEMCTL_SECONDS: Final = 60
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
+_ASSIGNMENT: Final = re.compile(r"""^\s*ETCD_(\w+)\s*=[ \t]*(?:"(.*)"|'(.*)'|(.*?))[ \t]*$""", re.M)
+_STREAMS: Final = ("default", "stderr", "stdout")  # of --log-outputs
 
 service_app = typer.Typer(
     help="A member as a service of this machine (systemd).",
@@ -55,26 +59,32 @@ def install_command(
     """
     _check_name(unit)
     data = Path("/var/lib") / unit
-    texts = _settings(context.args, data)
+    settings, service = _files(root, unit)
+    is_kept = settings.exists() and not replace
+    if is_kept and context.args:
+        raise ClusterError(f"{settings} is there already: edit it, or give --replace")
+    texts = {"data-dir": str(data), **(_kept(settings) if is_kept else _settings(context.args))}
     if not user:
         _check_readable(Path(sys.executable), Path(racos.__file__))
         if Path(texts["data-dir"]) != data:
             raise ClusterError(f"--data-dir other than {data} needs a --user whose it is")
-    settings, service = _files(root, unit)
-    if settings.exists() and context.args and not replace:
-        raise ClusterError(f"{settings} is there already: edit it, or give --replace")
-    if not settings.exists() or replace:
+    was_there, places = service.exists(), _written_places(texts, data)
+    if not is_kept:
         settings.parent.mkdir(parents=True, exist_ok=True)
         _write(settings, _environment(texts), 0o600)
         print(f"wrote {settings}")
     service.parent.mkdir(parents=True, exist_ok=True)
-    _write(service, _unit_text(unit, user, data, Path(texts["data-dir"])), 0o644)
+    _write(service, _unit_text(unit, user, places), 0o644)
     print(f"wrote {service}")
+    for place in places:
+        print(f"{place} must be there, and {user or 'the user of the service'} able to write in it")
     if _can_start(root):
         _systemctl("daemon-reload")
         # Not waited for: the first member of a cluster is ready when others are there.
         _systemctl("enable", "--now", "--no-block", unit)
         print(f"started; see `systemctl status {unit}` and `journalctl -u {unit}`")
+        if was_there:
+            print(f"if it ran before, it goes on as it was until `systemctl restart {unit}`")
     else:
         print(f"to start it: systemctl enable --now {unit}")
 
@@ -103,9 +113,8 @@ def _files(root: Path, unit: str) -> tuple[Path, Path]:
     return root / SETTINGS / f"{unit}.env", root / UNITS / f"{unit}.service"
 
 
-def _settings(flags: list[str], data: Path) -> dict[str, str]:
-    """The flags as they would be understood, and where the data is. ClusterError if a node could
-    not start with them."""
+def _settings(flags: list[str]) -> dict[str, str]:
+    """The flags as they would be understood. ClusterError if a node could not start with them."""
     from racos.node.settings.config import configure
     from racos.node.settings.flags import Asked, ConfigError, read
 
@@ -116,7 +125,45 @@ def _settings(flags: list[str], data: Path) -> dict[str, str]:
         raise ClusterError(str(error)) from None
     except Asked:
         raise ClusterError("`racos serve --help` lists the flags of a member") from None
-    return {"data-dir": str(data), **given.texts}
+    return {name: _anchored(name, text) for name, text in given.texts.items()}
+
+
+def _anchored(name: str, text: str) -> str:
+    """With whole paths: the service does not run where they were typed."""
+    if text and (name == "data-dir" or name.endswith("-file")):
+        return os.path.abspath(text)
+    if name == "log-outputs":
+        return ",".join(
+            word if word in _STREAMS else os.path.abspath(word) for word in _words(text)
+        )
+    if name.endswith("-urls"):
+        for url in _words(text):
+            if (path := socket_path(url)) is not None and not os.path.isabs(path):
+                raise ClusterError(f"--{name} {url}: a service needs a whole path, unix:///..")
+    return text
+
+
+def _words(text: str) -> list[str]:
+    return [word.strip() for word in text.split(",") if word.strip()]
+
+
+def _kept(settings: Path) -> dict[str, str]:
+    """The flags in a file of settings, which people edit."""
+    found = _ASSIGNMENT.findall(settings.read_text(errors="surrogateescape"))
+    return {
+        name.lower().replace("_", "-"): re.sub(r"\\(.)", r"\1", double) or single or plain
+        for name, double, single, plain in found
+    }
+
+
+def _written_places(texts: dict[str, str], data: Path) -> list[Path]:
+    """The directories that the member writes in, but for the one that systemd makes for it."""
+    files = [word for word in _words(texts.get("log-outputs", "")) if word not in _STREAMS]
+    for name, text in texts.items():
+        if name.startswith("listen-"):
+            files += filter(None, map(socket_path, _words(text)))
+    places = {Path(texts["data-dir"]), *(Path(file).parent for file in files)}
+    return sorted(place for place in places if {data, _DEVICES}.isdisjoint((place, *place.parents)))
 
 
 def _environment(texts: dict[str, str]) -> str:
@@ -142,10 +189,10 @@ def _check_readable(*paths: Path) -> None:
                 )
 
 
-def _unit_text(unit: str, user: str, data: Path, directory: Path) -> str:
+def _unit_text(unit: str, user: str, places: list[Path]) -> str:
     command = f"{_quoted(sys.executable)} -P -m racos_cluster.cli serve"
     who = f"User={user}" if user else "DynamicUser=yes"
-    where = f"\nReadWritePaths={_quoted(str(directory))}" if directory != data else ""
+    where = "".join(f"\nReadWritePaths={_quoted(str(place))}" for place in places)
     return f"""\
 [Unit]
 Description=Racos, a replicated key-value store ({unit})

@@ -52,6 +52,7 @@ def test_flags_become_settings_that_stay(
         (["install", "--quota-backend-bytes=2 GB"], "invalid value"),
         (["install", "--no-such-flag"], "no-such-flag"),
         (["install", "--user=me", "--name=a\nb"], "--name"),
+        (["install", "--user=me", "--listen-metrics-urls=unix://m:0"], "needs a whole path"),
         (["install", "--unit=../x"], '--unit "../x"'),
         (["uninstall"], "no service racos"),
     ],
@@ -73,6 +74,38 @@ def test_a_user_made_for_the_service_needs_to_get_there(
     monkeypatch.setattr("sys.executable", str(python))
     told = service(capsys, tmp_path / "root", "install", code=1)
     assert "is closed to other users" in told
+
+
+def test_paths_mean_what_they_meant_where_they_were_typed(capsys, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert run(["certs", "tls", "--member=default=localhost"]) == 0
+    told = service(
+        capsys, tmp_path, "install", "--user=me", "--data-dir=n1",
+        "--cert-file=tls/default.pem", "--key-file=tls/default-key.pem",
+        "--log-outputs=stderr,logs/n1.log", "--advertise-client-urls=https://localhost:2379",
+        "--listen-client-urls=https://localhost:2379,unix:///run/racos/socket",
+    )  # fmt: skip
+    unit = (tmp_path / UNIT).read_text()
+    written = {f"{tmp_path}/logs", f"{tmp_path}/n1", "/run/racos"}
+    assert set(re.findall("ReadWritePaths=(.*)", unit)) == written
+    assert f"{tmp_path}/n1 must be there, and me able to write in it" in told
+    kept = (tmp_path / SETTINGS).read_text()
+    assert f'ETCD_CERT_FILE="{tmp_path}/tls/default.pem"' in kept
+    assert f'ETCD_DATA_DIR="{tmp_path}/n1"' in kept
+    assert f'ETCD_LOG_OUTPUTS="stderr,{tmp_path}/logs/n1.log"' in kept
+
+
+def test_a_service_made_anew_may_write_where_its_settings_say(capsys, tmp_path) -> None:
+    service(capsys, tmp_path, "install", "--user=me", f"--data-dir={tmp_path}/a b")
+    unit = (tmp_path / UNIT).read_text()
+    assert f'ReadWritePaths="{tmp_path}/a b"' in unit
+    service(capsys, tmp_path, "uninstall")
+    service(capsys, tmp_path, "install", "--user=me")
+    assert (tmp_path / UNIT).read_text() == unit
+    for line in ('ETCD_DATA_DIR="/a b"', "ETCD_DATA_DIR=/a b ", " ETCD_DATA_DIR = '/a b'\r"):
+        (tmp_path / SETTINGS).write_text(f"# ETCD_DATA_DIR=/old\n\n{line}\nETCD_NAME=\n")
+        service(capsys, tmp_path, "install", "--user=me")
+        assert re.findall("ReadWritePaths=(.*)", (tmp_path / UNIT).read_text()) == ['"/a b"']
 
 
 def analyze(*words: str) -> tuple[int, str]:
