@@ -17,7 +17,7 @@ from racos.tls.client import ClientTls
 from racos.whole_file import PRIVATE, is_special, whole_file
 
 from . import connection
-from .connection import CaCert, Cert, CertKey
+from .connection import CaCert, Cert, CertKey, Password, User
 from .help import Commands
 from .interruption import interruptible
 from .spec import ClusterError
@@ -97,9 +97,8 @@ def save_command(
     cacert: CaCert = "",
     cert: Cert = "",
     key: CertKey = "",
-    user: Annotated[
-        str, typer.Option(help="NAME:PASSWORD, if the cluster asks.", envvar="ETCDCTL_USER")
-    ] = "",
+    user: User = "",
+    password: Password = "",
 ) -> None:
     """Save a node's state at its current revision, as `etcdctl snapshot save` does."""
     import grpc
@@ -110,7 +109,7 @@ def save_command(
     with interruptible(), connection.channel(endpoint, ClientTls(cacert, cert, key)) as channel:
         stub = rpc_pb2_grpc.MaintenanceStub(channel)  # type: ignore[no-untyped-call]
         try:
-            token = connection.log_in(channel, user) if user else ()
+            token = connection.log_in(channel, connection.caller(user, password)) if user else ()
             with whole_file(file, PRIVATE) as target:
                 answers = stub.Snapshot(rpc_pb2.SnapshotRequest(), metadata=token)
                 for blob in _verified(answer.blob for answer in answers):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
 import typer
 
@@ -18,9 +18,22 @@ if TYPE_CHECKING:
 CaCert: TypeAlias = Annotated[str, typer.Option(envvar=CACERT, help="As for etcdctl.")]
 Cert: TypeAlias = Annotated[str, typer.Option(envvar=CERT, help="As for etcdctl.")]
 CertKey: TypeAlias = Annotated[str, typer.Option("--key", envvar=KEY, help="As for etcdctl.")]
+User: TypeAlias = Annotated[
+    str, typer.Option(help="NAME or NAME:PASSWORD, if the cluster asks.", envvar="ETCDCTL_USER")
+]
 Password: TypeAlias = Annotated[
     str, typer.Option(help="As for etcdctl.", envvar="ETCDCTL_PASSWORD")
 ]
+
+
+_LOGIN_SECONDS: Final = 30.0
+# A member that answers no ping is gone, or paused. etcd allows one in 5 s.
+_OPTIONS: Final = (
+    ("grpc.keepalive_time_ms", 6000),
+    ("grpc.keepalive_timeout_ms", 20_000),
+    ("grpc.http2.ping_timeout_ms", 20_000),
+    ("grpc.http2.max_pings_without_data", 0),
+)
 
 
 def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:
@@ -28,12 +41,17 @@ def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:
 
     scheme, _, place = tls.url(endpoint).partition("://")
     if scheme == "http":
-        return grpc.insecure_channel(place)
+        return grpc.insecure_channel(place, _OPTIONS)
     try:
         credentials = grpc.ssl_channel_credentials(*tls.pem())
     except TlsFileError as error:
         raise ClusterError(str(error)) from None
-    return grpc.secure_channel(place, credentials)
+    return grpc.secure_channel(place, credentials, _OPTIONS)
+
+
+def caller(user: str, password: str) -> str:
+    """NAME:PASSWORD, of what etcdctl's two options say; nothing without a user."""
+    return f"{user}:{password}" if user and ":" not in user else user
 
 
 def log_in(channel: grpc.Channel, user: str) -> tuple[tuple[str, str], ...]:
@@ -42,5 +60,6 @@ def log_in(channel: grpc.Channel, user: str) -> tuple[tuple[str, str], ...]:
 
     name, _, password = user.partition(":")
     stub = rpc_pb2_grpc.AuthStub(channel)  # type: ignore[no-untyped-call]
-    answer = stub.Authenticate(rpc_pb2.AuthenticateRequest(name=name, password=password))
+    request = rpc_pb2.AuthenticateRequest(name=name, password=password)
+    answer = stub.Authenticate(request, timeout=_LOGIN_SECONDS)
     return (("token", answer.token),)

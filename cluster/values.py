@@ -17,7 +17,7 @@ from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
 from racos.whole_file import is_special, whole_file
 
-from .connection import CaCert, Cert, CertKey, Password
+from .connection import CaCert, Cert, CertKey, Password, User, caller
 from .interruption import interruptible
 from .spec import ClusterError
 
@@ -31,9 +31,6 @@ _DENIED: Final = "etcdserver: permission denied"
 
 Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", help="Key.")]
 Endpoints: TypeAlias = Annotated[str, typer.Option(help="Members.", envvar="ETCDCTL_ENDPOINTS")]
-User: TypeAlias = Annotated[
-    str, typer.Option(help="NAME or NAME:PASSWORD, if the cluster asks.", envvar="ETCDCTL_USER")
-]
 _HERE: Final = "127.0.0.1:2379"
 
 
@@ -138,10 +135,9 @@ def _client(
     from racos.client.outcomes import ClientError, Refused, Unknown
     from racos.client.plain import Client
 
-    caller = f"{user}:{password}" if user and ":" not in user else user
     try:
         tls = ClientTls(cacert, cert, key)
-        with interruptible(), Client(endpoints, tls=tls, user=caller) as client:
+        with interruptible(), Client(endpoints, tls=tls, user=caller(user, password)) as client:
             yield client
     except Refused as refused:
         hint = ""

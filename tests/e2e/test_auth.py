@@ -98,8 +98,9 @@ def test_backups_keep_users_both_ways(asked: Asked, tmp_path: Path) -> None:
     first, second = tmp_path / "racos.db", tmp_path / "etcd.db"
     told = racos("snapshot", "save", str(first), "--endpoint", asked.endpoints[0])
     assert "user name is empty" in told.err
-    flags = ("--endpoint", asked.endpoints[0], "--user", "root:secret")
-    assert racos("snapshot", "save", str(first), *flags).code == 0
+    for user in (("--user=root:secret",), ("--user=root", "--password=secret")):
+        flags = ("--endpoint", asked.endpoints[0], *user)
+        assert racos("snapshot", "save", str(first), *flags).code == 0
     etcd = EtcdCluster(1, flags=("--unsafe-no-fsync", "--log-level=error"))
     (node,) = etcd.spec.nodes
     etcdctl("snapshot", "restore", str(first), *member_flags(etcd, node))
