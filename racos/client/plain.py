@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator, Sequence
+from concurrent.futures import CancelledError
 from contextlib import AbstractContextManager, contextmanager
 from datetime import datetime
 from types import TracebackType
@@ -31,6 +32,8 @@ from racos.tls.client import ClientTls
 __all__ = ["Client", "PlainSession"]
 
 T = TypeVar("T")
+
+_END_SECONDS = 5.0  # for what is cancelled to clear up
 
 
 class PlainSession:
@@ -97,6 +100,7 @@ class Client:
         self._client = async_client.Client(endpoints, tls=tls, user=user, settings=settings)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
+        self._starting = threading.Lock()  # no work begins on a loop that is being stopped
 
     def __enter__(self) -> Self:
         self._loop = asyncio.new_event_loop()
@@ -107,7 +111,7 @@ class Client:
         try:
             self.run(self._client.__aenter__())
         except BaseException:
-            self._stop()
+            self._stop(None)
             raise
         return self
 
@@ -117,28 +121,33 @@ class Client:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        try:
-            self.run(self._client.__aexit__(kind, error, traceback))
-        finally:
-            self._stop()
+        self._stop(self._client.__aexit__(kind, error, traceback))
 
-    def _stop(self) -> None:
+    def _stop(self, last: Coroutine[Any, Any, None] | None) -> None:
         assert self._loop is not None
         assert self._thread is not None
-        loop, self._loop = self._loop, None
-        asyncio.run_coroutine_threadsafe(loop.shutdown_asyncgens(), loop).result()
-        loop.call_soon_threadsafe(loop.stop)
-        self._thread.join()
-        loop.close()
+        with self._starting:
+            loop, self._loop = self._loop, None
+        try:
+            asyncio.run_coroutine_threadsafe(_end(last), loop).result()
+        finally:
+            loop.call_soon_threadsafe(loop.stop)
+            self._thread.join()
+            loop.close()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine of the async client. Who is interrupted cancels it."""
-        if self._loop is None:
-            work.close()
-            raise RuntimeError("use the client inside of `with`")
-        future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        with self._starting:
+            if self._loop is None:
+                work.close()
+                raise RuntimeError("use the client inside of `with`")
+            future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             return future.result()
+        except CancelledError:
+            if self._loop is None:
+                raise RuntimeError("the client was closed meanwhile") from None
+            raise
         except BaseException:
             future.cancel()
             raise
@@ -262,3 +271,14 @@ class Client:
         finally:
             if self._loop is not None:  # else the client has ended it
                 self.run(source.aclose())
+
+
+async def _end(last: Coroutine[Any, Any, None] | None) -> None:
+    """Other threads may still wait for work of theirs, which must end before the loop does."""
+    if others := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in others:
+            task.cancel()
+        await asyncio.wait(others, timeout=_END_SECONDS)
+    if last is not None:
+        await last
+    await asyncio.get_running_loop().shutdown_asyncgens()

@@ -43,11 +43,12 @@ class Session:
         staged = self._staged.get(name)
         if staged is not None:
             return encoded(staged.value) if isinstance(staged, Put) else None
-        if name not in self._read:
+        while name not in self._read:
             request = pb.RangeRequest(key=name, revision=self._revision)
             found = await self._reader.range(request, self._seconds)
-            self._revision = found.revision
-            self._read[name] = found.items[0] if found.items else None
+            self._revision = self._revision or found.revision
+            if found.revision == self._revision:  # else another first read was answered before
+                self._read[name] = found.items[0] if found.items else None
         known = self._read[name]
         return None if known is None else known.value
 

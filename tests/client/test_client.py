@@ -163,6 +163,21 @@ class TestSessions:
             await session.commit()
         assert caught.value.keys == (b"t/a", b"t/b")
 
+    async def test_reads_at_the_same_time_are_of_one_revision(self, client: Client) -> None:
+        async def write() -> None:
+            for number in range(200):
+                await client.write([Put(f"t/{each}", str(number)) for each in range(20)])
+
+        async def read(session: Session, key: int) -> bytes | None:
+            await asyncio.sleep(key / 5000)
+            return await session.get(f"t/{key}")
+
+        writing = asyncio.create_task(write())
+        while not writing.done():
+            session = client.session()
+            assert len(set(await asyncio.gather(*(read(session, key) for key in range(20))))) == 1
+        await writing
+
     async def test_tries_are_bounded(self, client: Client) -> None:
         tries = 0
 
@@ -288,3 +303,20 @@ def test_the_plain_client_does_the_same(address: str) -> None:
         key = client.reserve()
         assert client.resolve(key) is None
     assert "racos-client" not in {thread.name for thread in threading.enumerate()}
+
+
+def test_threads_that_wait_end_with_the_plain_client(caplog) -> None:
+    ended, (port,) = [], free_ports(1)
+
+    def watch() -> None:
+        with pytest.raises(RuntimeError, match="the client was closed") as caught:
+            next(client.watch("a", start=1))
+        ended.append(caught)
+
+    with plain.Client(f"127.0.0.1:{port}") as client:
+        thread = threading.Thread(target=watch, daemon=True)
+        thread.start()
+        thread.join(0.5)
+    thread.join(PATIENCE)
+    assert ended
+    assert not [record for record in caplog.records if record.name == "asyncio"]
