@@ -32,11 +32,11 @@ class _Lease(NamedTuple):
 
 
 class Pool:
-    __slots__ = ("_calls", "_free", "_lease", "_leasing", "_memory", "_prefix", "is_needed")
+    __slots__ = ("_calls", "_free", "_lease", "_leasing", "_memory", "is_needed", "prefix")
 
     def __init__(self, calls: Calls, prefix: str, memory: int) -> None:
         self._calls = calls
-        self._prefix = prefix
+        self.prefix = prefix
         self._memory = memory
         self._free: list[Marker] = []
         self._lease: _Lease | None = None
@@ -61,7 +61,7 @@ class Pool:
             try:
                 lease = await self._leased(tries)
                 # A new name each time: one that got no answer may still appear.
-                name = self._prefix + secrets.token_hex(8)
+                name = self.prefix + secrets.token_hex(8)
                 put = pb.PutRequest(key=name.encode(), lease=lease.id)
                 answer = await self._calls.call("Put", put, tries.seconds)
                 return Marker(name, answer.header.revision, lease.until)

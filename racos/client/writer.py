@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from etcdshim.pb import rpc_pb2 as pb
 from racos.client.calls import Calls, NoAnswer, Rejected, Tries, Unsent
-from racos.client.changes import Change
+from racos.client.changes import Change, Delete
 from racos.client.markers import Verdict, WriteKey
 from racos.client.outcomes import (
     Committed,
@@ -20,6 +21,9 @@ from racos.client.outcomes import (
     Unknown,
 )
 from racos.client.pool import Pool, key_on
+
+_NO_SPACE = "etcdserver: mvcc: database space exceeded"
+_NO_MARKER = "none"
 
 
 class _MarkerTaken(Exception):
@@ -40,17 +44,13 @@ class _Sending:
         """Fences itself when a condition fails while a copy is on its way: the condition might hold
         again when that arrives."""
         operations, conditions = self.change
-        looks = [
-            pb.RequestOp(request_range=pb.RangeRequest(key=each.message().key, keys_only=True))
-            for each in conditions
-        ]
         last = self.key.look()
         if self.may_arrive:
             last = pb.RequestOp(request_txn=self.key.settle())
         return pb.TxnRequest(
             compare=[self.key.compare(), *(each.message() for each in conditions)],
             success=[*(each.message() for each in operations), self.key.mark()],
-            failure=[*looks, last],
+            failure=[*_looks(self.change), last],
         )
 
     def outcome(self, answer: Any, *, fenced: bool) -> Committed:
@@ -67,13 +67,23 @@ class _Sending:
         if verdict.revision:
             return Committed(verdict.revision)
         if verdict.open:
-            found = zip(self.change.conditions, answer.responses[:-1], strict=True)
-            raise Conflict(
-                [each.message().key for each, kv in found if not each.holds(kv.response_range)]
-            )
+            raise _conflict(self.change, answer.responses[:-1])
         if verdict.gone and fenced:
             raise Unknown(self.key, "its marker is gone")
         raise _MarkerTaken
+
+
+def _looks(change: Change) -> list[pb.RequestOp]:
+    """At the keys of its conditions, to tell which of them failed."""
+    return [
+        pb.RequestOp(request_range=pb.RangeRequest(key=each.message().key, keys_only=True))
+        for each in change.conditions
+    ]
+
+
+def _conflict(change: Change, looked: Sequence[pb.ResponseOp]) -> Conflict:
+    found = zip(change.conditions, looked, strict=True)
+    return Conflict([each.message().key for each, kv in found if not each.holds(kv.response_range)])
 
 
 class Writer:
@@ -93,6 +103,39 @@ class Writer:
                 return await self._send(_Sending(change, key, may_arrive=True), tries)
             except _MarkerTaken:
                 raise Fenced(f"the write {key} was ruled out before") from None
+        try:
+            return await self._write_marked(change, tries)
+        except Refused as refused:
+            only_deletes = all(isinstance(each, Delete) for each in change.operations)
+            if refused.text != _NO_SPACE or not only_deletes:
+                raise
+        return await self._write_unmarked(change, tries)
+
+    async def _write_unmarked(self, change: Change, tries: Tries) -> Committed:
+        """A full cluster takes no marker, and deletions are what makes room. Sent at most once."""
+        request = pb.TxnRequest(
+            compare=[each.message() for each in change.conditions],
+            success=[each.message() for each in change.operations],
+            failure=_looks(change),
+        )
+        while True:
+            try:
+                answer = await self._calls.call("Txn", request, tries.left)
+            except Unsent as failure:
+                if not await tries.again():
+                    raise NotTaken(f"no member took the write: {failure}") from None
+            except Rejected as refused:
+                raise Refused(str(refused)) from None
+            except NoAnswer as failure:
+                raise Unknown(
+                    WriteKey.on(self._pool.prefix + _NO_MARKER, 1), str(failure)
+                ) from None
+            else:
+                if not answer.succeeded:
+                    raise _conflict(change, answer.responses)
+                return Committed(answer.header.revision)
+
+    async def _write_marked(self, change: Change, tries: Tries) -> Committed:
         while True:
             marker = await self._pool.take(tries)
             sending = _Sending(change, key_on(marker), may_arrive=False)

@@ -18,15 +18,17 @@ from racos.client import (
     Conflict,
     Forgotten,
     NotExecuted,
+    Refused,
     Unavailable,
     Unchanged,
     Unknown,
 )
-from racos.client.changes import Change, Put
+from racos.client.changes import Change, Delete, Put
 from racos.client.pool import Pool
 from racos.client.reader import Reader
 from racos.client.session import Session
 from racos.client.writer import Writer
+from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch
 from tests.client.faulty import Chances, FaultyCluster
 from tests.client.specification import Specification, Violation
 from tests.client.virtual import run
@@ -193,3 +195,30 @@ def test_a_conflict_names_the_keys() -> None:
         assert caught.value.keys == (b"b",)
 
     run(conflict())
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_without_space_a_deletion_is_sent_once_and_told_truly(seed: int) -> None:
+    async def play() -> None:
+        deleted = []
+        cluster = FaultyCluster(seed, Chances(), lambda event: event.type and deleted.append(event))
+        writer = Writer(cluster, Pool(cluster, MARKERS, 3600), ATTEMPT)
+        made = await writer.write(Change([Put("key", "")]), 10)
+        await cluster.server.backend.propose(AlarmSwitch(Alarm(0, AlarmKind.NOSPACE), True))
+        with pytest.raises(Refused, match="space exceeded"):
+            await writer.write(Change([Delete("key"), Put("other", "")]), 10)
+        with pytest.raises(Conflict) as caught:
+            await writer.write(Change([Delete("key")], [Unchanged("key", 1)]), 10)
+        assert (caught.value.keys, deleted) == ((b"key",), [])
+        cluster.chances = ROUGH
+        try:
+            await writer.write(Change([Delete("key")], [Unchanged("key", made.revision)]), 10)
+            told = {1}
+        except NotExecuted:
+            told = {0}
+        except Unknown:
+            told = {0, 1}
+        await cluster.settle()
+        assert len(deleted) in told
+
+    run(play())

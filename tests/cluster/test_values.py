@@ -15,6 +15,7 @@ import pytest
 
 from cluster import values
 from cluster.commands import run
+from cluster.supervisor import LocalCluster
 from racos.client import plain
 from racos.client.manifest import VALUES
 from tests.compat.endpoints import memory_server
@@ -150,3 +151,20 @@ def test_a_reader_that_has_enough(address: str) -> None:
         getting.stdout.close()
         assert getting.stderr.read() == b""
         assert getting.wait(30) == 1
+
+
+@pytest.mark.slow
+def test_values_can_be_removed_when_there_is_no_space(capfdbinary, tmp_path: Path) -> None:
+    source = tmp_path / "source"
+    source.write_bytes(LARGE)
+    with LocalCluster(1, flags=["--quota-backend-bytes=8000000"]) as cluster:
+        terminal = Terminal(capfdbinary, cluster.endpoint("n1"))
+        there = f"--endpoints={terminal.address}"
+        terminal.run("put", "a", source)
+        terminal.run("put", "b", source)
+        assert "database space exceeded" in terminal.refused("put", "c", source)
+        assert terminal.run("del", "a").startswith(b"deleted at revision ")
+        etcdctl(there, "del", "b")
+        assert terminal.run("tidy") == b"removed what was left of 1 values\n"
+        assert etcdctl(there, "get", "--prefix", "--keys-only", VALUES.decode()) == ""
+        assert "NOSPACE" in etcdctl(there, "alarm", "list")
