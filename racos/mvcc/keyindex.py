@@ -53,7 +53,7 @@ from racos.mvcc.sums import Sums, version_hash
 from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
-_NEVER = 1 << 62  # a revision above all
+_NEVER = 1 << 63  # a revision above all
 _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`

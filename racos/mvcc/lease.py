@@ -7,7 +7,8 @@ nothing. Renewals are counted over the whole table, grants included: a count per
 anew when an id is granted again, and an expiry still under way could end the new lease.
 
 Invariant: the table has a key with a lease exactly if the key's live version names that lease and
-the lease exists. (A state that comes from elsewhere may name some that do not.)
+the lease exists. (A state that comes from elsewhere may name some that do not; a lease that is
+granted under such an id later does not hold those keys.)
 """
 
 from __future__ import annotations
@@ -120,8 +121,8 @@ class LeaseTable:
         if old == new:
             return
         holder = self._leases.get(old)
-        if holder is not None:  # what came from elsewhere may name a lease that did not
-            holder.keys.discard(key)
+        if holder is not None and key in holder.keys:
+            holder.keys.remove(key)
             entry = attached_key(old, key)
             self._shelf.delete(entry)
             self._sums.rest -= entry_hash(entry, b"")

@@ -139,8 +139,9 @@ class Removal:
         leases = [fields[3] for fields in map(record_fields, records)]
         # Keys of one lease often follow each other; but each may as well have its own.
         for lease, run in groupby(zip(leases, names, strict=True), key=itemgetter(0)):
-            if lease in self._leases:  # what came from elsewhere may name one that does not exist
-                held = list(map(itemgetter(1), run))
+            # What came from elsewhere may name a lease that does not hold it.
+            if (holder := self._leases.get(lease)) is not None:
+                held = list(filter(holder.keys.__contains__, map(itemgetter(1), run)))
                 self._held.setdefault(lease, []).extend(held)
                 entries += map(add, repeat(attached_key(lease, b"")), held)
         self._gone.update(dict.fromkeys(entries))

@@ -13,6 +13,7 @@ from racos.mvcc.command import (
     CompareResult,
     CompareTarget,
     DeleteRange,
+    Load,
     Put,
     Range,
     Recode,
@@ -29,6 +30,15 @@ from racos.mvcc.sums import Reading
 def coded(round_: int, lanes: int = 1) -> CodedValue:
     digests = tuple([bytes([lane]) * 16 for lane in range(lanes)])
     return CodedValue(5000, b"d" * 32, digests, round_, 0, 0)
+
+
+def test_old_versions_are_found_after_the_largest_bump_of_revisions() -> None:
+    store, bumped, new = Store(), 3 << 61, coded(90, lanes=3)
+    store.apply(Load(compact_revision=bumped, revision=bumped))
+    store.apply(Put(b"a", coded(1)))
+    store.apply(Put(b"a", b"small"))
+    store.apply(Recode(1, 0, ((0, b"a", new),)))
+    assert store.range(Range(b"a", revision=bumped + 1)).kvs[0].value == new
 
 
 def test_versions_name_the_new_batch_and_all_else_stays() -> None:

@@ -15,10 +15,12 @@ from racos.mvcc.command import (
     Command,
     Compact,
     DeleteRange,
+    KeyValue,
     LeaseExpire,
     LeaseGrant,
     LeaseRenew,
     LeaseRevoke,
+    Load,
     Put,
     Txn,
 )
@@ -85,6 +87,18 @@ def test_replicas_have_the_same_sums_however_they_commit_compact_and_restart(see
         both_compacted += None not in (state_sum(one).past, state_sum(other).past)
     assert both_compacted > 100
     assert read(one).holds
+
+
+@pytest.mark.parametrize(
+    "command", [Put(b"a", b""), DeleteRange(b"a"), DeleteRange(b"a", b"z"), LeaseRevoke(7)]
+)
+def test_a_key_from_elsewhere_whose_lease_was_gone_is_not_held_by_a_new_one(command) -> None:
+    store = Store()
+    store.apply(Load((KeyValue(b"a", 2, 2, 1, b"", 7),), revision=2))
+    for each in (LeaseGrant(7, 60), Put(b"b", b"", 7), command):
+        store.apply(each)
+    store.commit()
+    assert read(store).holds
 
 
 def full_store() -> Store:
