@@ -107,14 +107,15 @@ class AuthService:
                 raise Refusal.NO_PASSWORD_USER.error()
             if not await self._passwords.fits(request.password, user.password):
                 raise _refused(request.name)
+            try:
+                token = await self._tokens.make(request.name)
+            except UserNotFound:
+                raise _refused(request.name) from None
+            except BackendFailure as failure:
+                raise translate(failure) from failure
             accounts = self._access.gate.accounts
-            if accounts.enabled and accounts.users.get(request.name) == user:
-                break  # else it was changed meanwhile
-        try:
-            token = await self._tokens.make(request.name)
-        except BackendFailure as failure:
-            raise translate(failure) from failure
-        return pb.AuthenticateResponse(header=self._headers.current(), token=token)
+            if accounts.enabled and accounts.users.get(request.name) == user:  # not changed since
+                return pb.AuthenticateResponse(header=self._headers.current(), token=token)
 
     # -- users -----------------------------------------------------------------------------------
 

@@ -30,8 +30,9 @@ from etcdshim.pb import auth_pb2, election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call, GrpcError, Stream, Streaming
 from etcdshim.rpc.unary import UnaryCall
-from racos.mvcc.auth.commands import Caller
+from racos.mvcc.auth.commands import Caller, TokenKey, UserPassword
 from racos.mvcc.auth.errors import UserEmpty
+from racos.mvcc.command import ByUser
 from racos.node.settings.flags import parse_seconds
 from tests.etcdshim.fakes import FakeCall, FakeStream, Server, make_server
 
@@ -496,6 +497,21 @@ async def test_a_simple_token_lasts_as_long_as_it_is_used() -> None:
     assert one.caller(token) is None
     fresh = await one.make("ann")
     assert other.caller(fresh) == ann, "any member can check it"
+
+
+async def test_a_password_that_is_changed_during_the_first_login_gives_no_token() -> None:
+    class Overtaken(MemoryBackend):
+        async def propose(self, command):
+            if isinstance(command, TokenKey):
+                root = Caller("root", self.gate.accounts.revision)
+                hashed = self.gate.accounts.users["ann"].password[:-4] + b"AAAA"
+                await super().propose(ByUser(UserPassword("ann", hashed), root))
+            return await super().propose(command)
+
+    server = Guarded(backend=Overtaken())
+    await server.set_up()
+    with pytest.raises(GrpcError, match="authentication failed"):
+        await server.log_in("ann")
 
 
 async def test_a_simple_token_ends_with_password_user_and_the_asking() -> None:
