@@ -41,7 +41,8 @@ async def check(result: Result, limits: Limits) -> None:
 
 def _lists(result: Result) -> Iterator[Sequence[KeyValue]]:
     if isinstance(result, RangeResult):
-        if result.finish is None:  # else it is not known yet which of them are in the answer
+        waiting = result.finish  # for values, which tell which of them are in the answer
+        if waiting is None or not (waiting.keys_only or 0 < waiting.limit < len(result.kvs)):
             yield result.kvs
     elif isinstance(result, DeleteResult):
         yield result.prev_kvs

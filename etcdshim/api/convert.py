@@ -159,7 +159,7 @@ class Responses:
 
 def _fill_range(response: pb.RangeResponse, result: RangeResult, loaded: Loaded) -> None:
     if result.finish is not None:
-        result = finished(result, loaded)
+        result = finish(result, [with_bytes(kv, loaded) for kv in result.kvs])
     response.more = result.more
     response.count = result.count
     add = response.kvs.add
@@ -174,11 +174,6 @@ def _fill_range(response: pb.RangeResponse, result: RangeResult, loaded: Loaded)
         message.lease = lease
 
 
-def finished(result: RangeResult, loaded: Loaded) -> RangeResult:
-    """Whose order had to wait for values."""
-    return finish(result, [_with_bytes(kv, loaded) for kv in result.kvs])
-
-
 def answered(result: Result, loaded: Loaded) -> pb.TxnResponse:
     """One answer inside a transaction's, as a piece of that."""
     response = pb.TxnResponse()
@@ -186,7 +181,7 @@ def answered(result: Result, loaded: Loaded) -> pb.TxnResponse:
     return response
 
 
-def _with_bytes(kv: KeyValue, loaded: Loaded) -> KeyValue:
+def with_bytes(kv: KeyValue, loaded: Loaded) -> KeyValue:
     if isinstance(kv.value, CodedValue):
         return kv._replace(value=loaded[kv.value])
     return kv

@@ -12,7 +12,16 @@ from etcdshim.api import convert, key_value, long_work, values
 from etcdshim.backend import Backend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import InParts
-from racos.mvcc.command import CodedValue, DeleteResult, KeyValue, RangeResult, Result, TxnResult
+from racos.mvcc import ranges
+from racos.mvcc.command import (
+    CodedValue,
+    DeleteResult,
+    KeyValue,
+    Range,
+    RangeResult,
+    Result,
+    TxnResult,
+)
 from racos.mvcc.listing import Listing
 from racos.varint import varint
 
@@ -49,7 +58,7 @@ async def _fields(backend: Backend, result: _WithKeys) -> list[bytes]:
     """All but the header."""
     if isinstance(result, RangeResult):
         if result.finish is not None:
-            result = convert.finished(result, await values.load_all(backend, result))
+            result = await _finished(backend, result, result.finish)
         counts = pb.RangeResponse(more=result.more, count=result.count).SerializeToString()
         return [counts, *await keys(backend, convert.KVS_TAG, result.kvs)]
     if isinstance(result, DeleteResult):
@@ -68,6 +77,18 @@ async def _fields(backend: Backend, result: _WithKeys) -> list[bytes]:
             short = convert.answered(nested, await values.load_all(backend, nested))
             parts.append(short.SerializeToString())
     return parts
+
+
+async def _finished(backend: Backend, result: RangeResult, request: Range) -> RangeResult:
+    """In the order of its values, of which only those stay in memory that may be in the answer."""
+    kept: list[KeyValue] = []
+    for place, (piece, coded) in enumerate(_pieces(result.kvs)):
+        if place:
+            await long_work.others_first()
+        loaded = await values.load(backend, coded)
+        kept += [convert.with_bytes(kv, loaded) for kv in piece]
+        kept = ranges.contenders(request, kept)
+    return ranges.finish(result, kept)
 
 
 async def keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[bytes]:

@@ -64,6 +64,13 @@ def finish(result: RangeResult, kvs: Sequence[KeyValue]) -> RangeResult:
     return _cut(request, result.revision, result.count, _sort(request, list(kvs)))
 
 
+def contenders(request: Range, kvs: list[KeyValue]) -> list[KeyValue]:
+    """Enough of the first versions of a result, with their bytes, for `finish`: the later ones may
+    be added to these."""
+    wanted = request.limit + 1  # the last tells `more`
+    return _sort(request, kvs)[:wanted] if 1 < wanted < len(kvs) // 2 else kvs
+
+
 def _evaluate_key(index: KeyIndex, request: Range, current: int, at: int) -> RangeResult:
     """The hot path: one key needs no order and no limit."""
     kv = index.at(request.key, at) if at else index.get(request.key)

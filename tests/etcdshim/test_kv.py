@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import tracemalloc
+from operator import itemgetter
 
 import pytest
 
@@ -87,6 +89,31 @@ async def test_sort_by_value_orders_bytes_and_then_cuts(server: Server) -> None:
         pb.TxnRequest(success=[pb.RequestOp(request_range=request), put_op(b"z")])
     )
     assert [kv.key for kv in nested.responses[0].response_range.kvs] == [b"b", b"a"]
+
+
+@pytest.mark.parametrize("order", [pb.RangeRequest.ASCEND, pb.RangeRequest.DESCEND])
+async def test_the_first_by_value_are_found_without_all_in_memory(order) -> None:
+    class Fetching(MemoryBackend):
+        async def load(self, values):
+            return [bytes(bytearray(each)) for each in await super().load(values)]
+
+    backend = Fetching(inline_limit=100)
+    server = Server(backend, Services(backend))
+    values = {b"%03d" % key: b"%02d" % (key * 7 % 50) + bytes(200_000) for key in range(150)}
+    for key, value in values.items():
+        await server.put(key, value)
+    request = pb.RangeRequest(
+        key=b"0", range_end=b"9", sort_target=pb.RangeRequest.VALUE, sort_order=order, limit=4
+    )
+    tracemalloc.start()
+    try:
+        response = await server.range(request)
+        assert tracemalloc.get_traced_memory()[1] < 8_000_000
+    finally:
+        tracemalloc.stop()
+    wanted = sorted(values.items(), key=itemgetter(1), reverse=order == pb.RangeRequest.DESCEND)
+    assert [(kv.key, kv.value) for kv in response.kvs] == wanted[:4]
+    assert (response.more, response.count) == (True, 150)
 
 
 async def test_prev_kv_of_put_and_delete(server: Server) -> None:

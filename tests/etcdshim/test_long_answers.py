@@ -91,6 +91,7 @@ ONE_BY_ONE = [{"request_range": {"key": b"k%04d" % number}} for number in range(
 TOO_MUCH = {
     "list": lambda server: server.range(pb.RangeRequest(**EVERYTHING)),
     "sorted list": lambda server: server.range(pb.RangeRequest(**EVERYTHING, sort_order=2)),
+    "by value": lambda server: server.range(pb.RangeRequest(**EVERYTHING, sort_target=4)),
     "many gets": lambda server: server.txn(pb.TxnRequest(success=ONE_BY_ONE)),
     "nested gets": lambda server: server.txn(
         pb.TxnRequest(success=[{"request_txn": {"success": ONE_BY_ONE}}])
