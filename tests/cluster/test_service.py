@@ -78,7 +78,6 @@ def test_a_user_made_for_the_service_needs_to_get_there(
 
 def test_paths_mean_what_they_meant_where_they_were_typed(capsys, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
-    assert run(["certs", "tls", "--member=default=localhost"]) == 0
     told = service(
         capsys, tmp_path, "install", "--user=me", "--data-dir=n1",
         "--cert-file=tls/default.pem", "--key-file=tls/default-key.pem",

@@ -9,6 +9,7 @@ import pytest
 
 from cluster.supervisor import LocalCluster, State
 
+_BAD = ("CRITICAL", "Traceback", "internal_error")
 _LOG_LINES = 40
 
 
@@ -37,7 +38,7 @@ def assert_healthy(cluster: LocalCluster) -> None:
     """No node ended unless a test killed it (and said so by `kill`), and none logged an error."""
     for name in cluster.names:
         text = cluster.log_path(name).read_text(errors="replace")
-        bad = [line for line in text.splitlines() if "CRITICAL" in line or "Traceback" in line]
+        bad = [line for line in text.splitlines() if any(map(line.__contains__, _BAD))]
         assert not bad, f"{name} logged:\n{text[text.index(bad[0]) :][:4000]}"
 
 
