@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
 import typer
 
+from racos.hosts import proxy_options
 from racos.tls.client import CACERT, CERT, KEY, ClientTls
 from racos.tls.pem import TlsFileError
 
@@ -40,13 +41,14 @@ def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:
     import grpc
 
     scheme, _, place = tls.url(endpoint).partition("://")
+    options = (*_OPTIONS, *proxy_options(place))
     if scheme == "http":
-        return grpc.insecure_channel(place, _OPTIONS)
+        return grpc.insecure_channel(place, options)
     try:
         credentials = grpc.ssl_channel_credentials(*tls.pem())
     except TlsFileError as error:
         raise ClusterError(str(error)) from None
-    return grpc.secure_channel(place, credentials, _OPTIONS)
+    return grpc.secure_channel(place, credentials, options)
 
 
 def caller(user: str, password: str) -> str:

@@ -6,16 +6,17 @@ import json
 import re
 import sys
 import time
-import urllib.request
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http.client import HTTPException
 from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, TypeAlias
+from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 import typer
 
+from racos.hosts import is_loopback
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
 
@@ -89,9 +90,9 @@ class Watch:
     def __init__(self, members: Sequence[str], tls: ClientTls) -> None:
         self._members = members
         self._urls = [f"{tls.url(member)}/metrics" for member in members]
-        self._context = (
-            tls.context() if any(url.startswith("https") for url in self._urls) else None
-        )
+        context = tls.context() if any(url.startswith("https") for url in self._urls) else None
+        self._near = build_opener(ProxyHandler({}), HTTPSHandler(context=context))
+        self._far = build_opener(HTTPSHandler(context=context))
         self._pool = ThreadPoolExecutor(len(members))
         self._last = self._ask()
 
@@ -106,10 +107,9 @@ class Watch:
 
     def _sample(self, url: str) -> Sample | None:
         """None: no answer in time."""
+        opener = self._near if is_loopback(url.split("/")[2]) else self._far
         try:
-            with urllib.request.urlopen(
-                url, timeout=_ANSWER_SECONDS, context=self._context
-            ) as answer:
+            with opener.open(url, timeout=_ANSWER_SECONDS) as answer:
                 return read_sample(time.monotonic(), answer.read().decode())
         except (OSError, UnicodeError, HTTPException):  # a mistyped address; not a member
             return None

@@ -1,4 +1,5 @@
-"""Where people have backups and values written and restored: volumes, pipes, links, full disks."""
+"""Where people have backups and values written and restored: volumes, pipes, links, full disks; and
+from behind a proxy."""
 
 import os
 import stat
@@ -9,6 +10,7 @@ from contextlib import closing
 
 import pytest
 
+from cluster.spec import free_ports
 from cluster.supervisor import LocalCluster
 from tests.e2e.backups import racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve
@@ -111,6 +113,21 @@ def test_only_its_owner_reads_a_backup(tmp_path):
         cluster.kill("n1")
         assert run("salvage", cluster.data_path("n1"), "--to", salvaged).returncode == 0
     assert [stat.S_IMODE(file.stat().st_mode) for file in (saved, salvaged)] == [0o600] * 2
+
+
+def test_no_proxy_is_asked_for_a_member_on_this_machine(node, write, tmp_path):
+    (port,) = free_ports(1)  # of a proxy that is not there
+    proxies = [
+        "env",
+        "no_proxy=",
+        *(f"{name}_proxy=http://127.0.0.1:{port}" for name in ("http", "https")),
+    ]
+    done = run(*write, tmp_path / "file", before=proxies)
+    assert done.returncode == 0, done.stderr
+    shown = run(
+        "top", "--endpoints", node.endpoint("n1"), "--interval=0.1", "-ojson", before=proxies
+    )
+    assert b'"state": "ok"' in shown.stdout
 
 
 def test_salvage_replaces_nothing_but_a_file(tmp_path):
