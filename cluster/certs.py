@@ -44,10 +44,13 @@ def certs_command(
     if members:
         print(f"\nEach member needs its own two files and {authority.cert}, these flags,")
         print("and https:// in all its URLs:")
+        every = pki.members_in(directory)
         for name in members:
             print(
-                " \\\n  ".join((f"racos serve --name={name}", *pki.flags(directory, name, members)))
+                " \\\n  ".join((f"racos serve --name={name}", *pki.flags(directory, name, every)))
             )
+        if others := [name for name in every if name not in members]:
+            print(f"{', '.join(others)} need the same --peer-cert-allowed-cn.")
     if client:
         print("\nEach client needs its own two files and the same authority:")
         for name in client:

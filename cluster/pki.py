@@ -11,7 +11,7 @@ from racos.tls.client import CACERT, CERT, KEY
 
 from .spec import ClusterError
 
-__all__ = ["AUTHORITY", "Paths", "exports", "flags", "make", "paths"]
+__all__ = ["AUTHORITY", "Paths", "exports", "flags", "make", "members_in", "paths"]
 
 AUTHORITY = "ca"
 _CA_DAYS = 3650
@@ -44,6 +44,13 @@ def flags(directory: Path, name: str, members: Iterable[str] = ()) -> list[str]:
     # The authority signs clients, too, and these are no members.
     allowed = ",".join(members)
     return [*both, f"--peer-cert-allowed-cn={allowed}"] if allowed else both
+
+
+def members_in(directory: Path) -> list[str]:
+    """The names of the members whose certificates are there."""
+    from racos.tls.authority import is_of_a_member
+
+    return sorted(path.stem for path in directory.glob("*.crt") if is_of_a_member(path))
 
 
 def exports(directory: Path, client: str) -> list[str]:

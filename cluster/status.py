@@ -12,7 +12,7 @@ from rich.table import Table
 from .supervisor import LocalCluster, State
 
 _DISK_UNIT = 1024 * 1024
-_COLUMNS = 110  # narrower, addresses would be cut
+_COLUMNS = 200  # the table takes what it needs; in less room, addresses would be cut
 
 Row: TypeAlias = dict[str, str | int | float | None]
 
@@ -46,7 +46,7 @@ def show_table(found: list[Row]) -> None:
     table = Table(*found[0], box=None)
     for row in found:
         table.add_row(*("-" if value is None else str(value) for value in row.values()))
-    Console(width=max(Console().width, _COLUMNS)).print(table)
+    Console(width=_COLUMNS).print(table)
 
 
 def show_json(found: list[Row]) -> None:

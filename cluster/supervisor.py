@@ -429,7 +429,11 @@ class LocalCluster(Supervisor):
     def command(self, node: NodeSpec) -> list[str]:
         flags = self.spec.node_flags(node, self.data_path(node.name))
         if self.spec.tls:
-            flags += pki.flags(self._tls_path, node.name, self.names)
+            # Not by names, as those of later members are not known. No client's names a host.
+            flags += [
+                *pki.flags(self._tls_path, node.name),
+                "--peer-cert-allowed-hostname=localhost",
+            ]
         # -P: a directory called `cluster` where the command is typed must not be taken for ours.
         return [sys.executable, "-P", "-m", f"{__package__}.cli", "serve", *flags]
 

@@ -15,7 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from racos.whole_file import PRIVATE, whole_file
 
-__all__ = ["Authority", "Pair", "self_signed"]
+__all__ = ["Authority", "Pair", "is_of_a_member", "self_signed"]
 
 _CLOCKS_DIFFER = timedelta(minutes=5)  # between this machine and who checks its certificates
 _SERVER, _CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
@@ -81,6 +81,15 @@ class Authority(Pair):
         if names:
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
         return Pair(builder.sign(self.key, hashes.SHA256()), key)
+
+
+def is_of_a_member(cert_file: Path) -> bool:
+    """Whether a certificate was issued with hosts. Not so for what cannot be read as one."""
+    try:
+        extensions = x509.load_pem_x509_certificate(cert_file.read_bytes()).extensions
+        return _SERVER in extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+    except (OSError, ValueError, x509.ExtensionNotFound):
+        return False
 
 
 def self_signed(hosts: Iterable[str], days: int) -> Pair:

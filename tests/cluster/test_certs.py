@@ -78,3 +78,11 @@ def test_an_authority_that_lost_its_key_is_not_replaced(
     told = certs(capsys, str(tmp_path), "--client=b", code=1)
     assert "cannot use the authority" in told
     assert not (tmp_path / "b.key").exists()
+
+
+def test_a_later_member_is_told_to_let_the_earlier_ones_in(capsys, tmp_path: Path) -> None:
+    certs(capsys, str(tmp_path), "--member=n1=a", "--member=n2=b", "--client=root")
+    (tmp_path / "other.crt").write_text("no certificate")
+    told = certs(capsys, str(tmp_path), "--member=n3=c")
+    assert "--peer-cert-allowed-cn=n1,n2,n3\n" in told
+    assert "n1, n2 need the same --peer-cert-allowed-cn" in told

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import http.client
 import os
 import re
@@ -15,13 +16,17 @@ from threading import Event
 import grpc
 import pytest
 
-from cluster import pki
+from cluster import members, pki
 from cluster.commands import run
 from cluster.find import find_program
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2, rpc_pb2_grpc
 from racos.client.plain import Client
 from racos.tls.client import ClientTls
+from racos.tls.credentials import Credentials
+from racos.tls.settings import TlsSettings
+from racos.transport.asking import ask
+from racos.transport.handshake import Refused
 from tests.e2e.serving import CLEAN, refusal, serve
 from tests.tls.pki import Pki
 
@@ -155,6 +160,18 @@ def _serial(cluster: LocalCluster, port: int) -> str:
     connection.close()
     assert shown
     return str(shown["serialNumber"])
+
+
+def test_a_local_cluster_grows_and_takes_no_client_for_a_member(capsys) -> None:
+    with LocalCluster(1, tls=True) as own:
+        assert members.add(own, 2, 30) == ["n2", "n3"]
+        assert run(["cluster", "status", f"--data-dir={own.directory}"]) == 0
+        assert f" {own.endpoint('n3')} " in capsys.readouterr().out
+        client = own.client_tls()
+        shown = TlsSettings(client.cert, client.key, trusted_ca_file=client.cacert)
+        asking = ask(own.peer_url("n1"), [own.peer_url("n2")], Credentials(shown, "peers"))
+        with pytest.raises(Refused, match="for none of the hosts of --peer-cert-allowed-hostname"):
+            asyncio.run(asking)
 
 
 def test_a_start_with_files_that_cannot_be_used_names_them(tmp_path: Path) -> None:
