@@ -135,7 +135,7 @@ def write_member(
     """
     identity = identify(config)
     with DirectoryLock(directory):
-        remember(directory, identity)
+        remember(directory, identity, config.k)
         disk = OsDisk(directory / LOG_FOLDER)
         open_vow(disk, may_ask=may_ask(config))  # it may replace one that has spoken since
         log = Log.open(

@@ -173,12 +173,13 @@ def _with(config: NodeConfig, told: _Told) -> NodeConfig:
         raise ConfigError(f"--engine is {config.engine}, but the cluster has {told.engine}")
     members = tuple([(member.name, member.peer_urls) for member in identity.members])
     joined = replace(config, initial_cluster=members, kept=identity)
-    if joined.k != told.data_fragments:
+    # With other votes the cluster has found another number by itself.
+    if config.data_fragments and not identity.generation and joined.k != told.data_fragments:
         raise ConfigError(
             f"--data-fragments is {joined.k}, but the cluster has {told.data_fragments}: "
-            "start this member with the same"
+            "take the flag away"
         )
-    return joined
+    return replace(joined, data_fragments=told.data_fragments)
 
 
 class _Reached(Protocol):

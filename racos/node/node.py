@@ -143,7 +143,7 @@ class Node:
         self._tell_name_at = 0.0
         self._compact_at = 0.0  # the index, if the disk is short then
         try:
-            remember(config.data_dir, identity)
+            remember(config.data_dir, identity, config.k)
             self.flusher = LogFlusher(self._loop, self._flushed, self._fail)
             self._reader = DiskReader(self._loop)
             self.mesh = self._make_mesh()
@@ -182,6 +182,7 @@ class Node:
             on_question=self._answer,
             advertise=identity.members[identity.lane].peer_urls,
             window=ROUNDS_MAX,
+            data_fragments=self._flagged_fragments,
             queue_bytes_max=min(room, LENGTH_MAX),
             frame_bytes_max=room,
             tls=open_credentials(
@@ -656,6 +657,11 @@ class Node:
             if before[:3] != member[:3]:
                 log.info("member.changed lane=%d id=%x urls=%s", lane, member.id, member.peer_urls)
                 self.mesh.occupy(lane, member.id, member.peer_urls)
+
+    def _flagged_fragments(self) -> int:
+        """k, as long as it rests on the flags; in later generations it is part of the state."""
+        is_first = not (self.identity.generation or self.driver.generation)
+        return self.driver.quorum.data if is_first else 0
 
     def _answer(self, urls: tuple[str, ...]) -> bytes:
         """To a new member that is reached there."""

@@ -59,6 +59,7 @@ class Identity(NamedTuple):
     changes: int = 0  # of the members, since the cluster began
     voters: int = 0  # so many positions have a vote; 0: all
     generation: int = 0  # how often their number had changed when it was written
+    data_fragments: int = 0  # k when the directory was made; 0: made before that was noted
 
 
 class DirectoryLock:
@@ -117,15 +118,17 @@ def check_or_create(
     changes: int = 0,
     voters: int = 0,
     generation: int = 0,
+    data_fragments: int = 0,
 ) -> bool:
     """Check that the directory is this member's, or make it so; returns whether it was made. What
-    it does not say yet, and names and addresses that have changed, are written.
+    it does not say yet, and names and addresses that have changed, are written. `data_fragments`
+    counts for a new one alone: of another, nobody knows whether the flags are still right.
 
     Hold the directory's lock. IdentityError names both ids when they differ.
     """
-    since = changes, voters, generation
-    wanted = Identity(member_id, cluster_id, name, tuple(members), coin_secret, *since)
     found = find_identity(directory)
+    since = changes, voters, generation, data_fragments if found is None else found.data_fragments
+    wanted = Identity(member_id, cluster_id, name, tuple(members), coin_secret, *since)
     if found is not None:
         _compare(Path(directory), found, wanted)
         if not members:
@@ -179,6 +182,7 @@ def _parse(path: Path, data: bytes) -> Identity:
             int(fields.get("changes", 0)),
             int(fields.get("voters", 0)),
             int(fields.get("generation", 0)),
+            int(fields.get("data_fragments", 0)),
         )
     except (ValueError, KeyError, TypeError) as error:
         raise IdentityError(f"{path}: damaged: {error}") from None
@@ -214,6 +218,8 @@ def _write(directory: str | os.PathLike[str], identity: Identity) -> None:
     if identity.voters:
         fields["voters"] = identity.voters
         fields["generation"] = identity.generation
+    if identity.data_fragments:  # earlier versions pass it over, so it needs no version
+        fields["data_fragments"] = identity.data_fragments
     disk = OsDisk(directory)
     if _TEMPORARY in disk.list():
         disk.remove(_TEMPORARY)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -12,6 +12,7 @@ __all__ = [
     "PROTOCOL_VERSION",
     "Address",
     "Joining",
+    "OtherCode",
     "Refused",
     "Removed",
     "Self",
@@ -41,6 +42,7 @@ _START = struct.Struct("<4sI")  # kind, protocol version
 # and: cluster id, sender's member id, receiver's member id, rounds of the window
 _LAYOUT = struct.Struct("<4sIQQQI")
 _TOKEN = struct.Struct("<Q")  # behind a welcome, but not of earlier versions
+_FRAGMENTS = struct.Struct("<B")  # behind the token, likewise
 _JOINING = struct.Struct("<QB")  # behind a hello over a second network
 _UNCONNECTED = "is not connected by another way"
 
@@ -57,6 +59,10 @@ class Refused(Exception):
 
 class Removed(Refused):
     """The other end knows that this member has left the cluster."""
+
+
+class OtherCode(Refused):
+    """The other end would code large values so that this one cannot read them."""
 
 
 class Unconnected(Refused):
@@ -80,6 +86,7 @@ class Self(NamedTuple):
     window: int = 0  # rounds; all replicas must have the same
     urls: Sequence[str] = ()  # where the others reach this one
     removed: Sequence[int] = ()  # members that have left
+    data_fragments: Callable[[], int] = lambda: 0  # all must have the same; 0: need not be compared
 
     @property
     def member_id(self) -> int:
@@ -104,7 +111,8 @@ class Self(NamedTuple):
 
     def welcome(self, lane: int, token: int = 0) -> bytes:
         """`token`: for a second connection to name this one by."""
-        return self._pack(_WELCOME, self.member_ids[lane]) + (_TOKEN.pack(token) if token else b"")
+        more = _TOKEN.pack(token) + _FRAGMENTS.pack(self.data_fragments()) if token else b""
+        return self._pack(_WELCOME, self.member_ids[lane]) + more
 
     def check_welcome(self, frame: bytes, lane: int) -> int:
         """Raise Refused unless this is the welcome of the replica in `lane`. Its token; 0 if it
@@ -119,6 +127,10 @@ class Self(NamedTuple):
         if sender != self.member_ids[lane]:
             raise Refused(f"is member {sender:x}, not {self.member_ids[lane]:x}")
         rest = frame[_LAYOUT.size :]
+        if len(rest) >= _TOKEN.size + _FRAGMENTS.size:
+            (theirs,), own = _FRAGMENTS.unpack_from(rest, _TOKEN.size), self.data_fragments()
+            if theirs and own and theirs != own:
+                raise OtherCode(f"has --data-fragments {theirs}, not {own}: all need the same")
         return int(_TOKEN.unpack_from(rest)[0]) if len(rest) >= _TOKEN.size else 0
 
     def _pack(self, kind: bytes, receiver: int) -> bytes:

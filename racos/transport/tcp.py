@@ -29,6 +29,7 @@ from racos.transport.frame import FRAME_BYTES_MAX, HEAD_BYTES, Buffer, FrameErro
 from racos.transport.handshake import (
     Address,
     Joining,
+    OtherCode,
     Refused,
     Removed,
     Self,
@@ -78,6 +79,7 @@ class Mesh:
         on_question: Callable[[tuple[str, ...]], bytes] = lambda _urls: b"",
         advertise: Sequence[str] = (),
         window: int = 0,
+        data_fragments: Callable[[], int] = lambda: 0,
         queue_bytes_max: int = 64 << 20,
         frame_bytes_max: int = FRAME_BYTES_MAX,
         tls: Credentials | None = None,
@@ -98,7 +100,15 @@ class Mesh:
         self._member_ids = list(member_ids)
         self._advertise = list(advertise)
         self._removed: list[int] = []
-        self._own = Self(cluster_id, lane, self._member_ids, window, self._advertise, self._removed)
+        self._own = Self(
+            cluster_id,
+            lane,
+            self._member_ids,
+            window,
+            self._advertise,
+            self._removed,
+            data_fragments,
+        )
         self._tls = tls
         self._listen = [(url, *parse_url(url)) for url in listen]
         self._peers = {
@@ -311,9 +321,7 @@ class Mesh:
         except Unconnected:
             self._end_outgoing(peer)  # nobody hears there any more
         except (Refused, TlsError) as error:
-            self._tell_refused(f"{subject} peer {error}")
-            if isinstance(error, Removed):
-                self._on_removed()
+            await self._refused(subject, error)
         except FrameError as error:
             self._tell_refused(f"{subject} peer sent bad bytes: {error}")
         except OSError as error:
@@ -333,6 +341,14 @@ class Mesh:
             _log.info("peer.network_up %s", subject)
         self._tell_up(peer)
         return outgoing
+
+    async def _refused(self, subject: str, error: Exception) -> None:
+        self._tell_refused(f"{subject} peer {error}")
+        if isinstance(error, Removed):
+            self._on_removed()
+        elif isinstance(error, OtherCode):
+            # Each takes the other's call for a sign of life, and would call back at once for ever.
+            await asyncio.sleep(_BACKOFF_SECONDS_MAX)
 
     def _tell_refused(self, what: str) -> None:
         # Each reason for itself: that it was only away before must not hide what is wrong now.

@@ -82,6 +82,27 @@ async def test_who_was_added_finds_itself_by_its_urls(tmp_path: Path) -> None:
             await join(newcomer_again(config, "--data-fragments=1"))
 
 
+async def test_who_was_added_takes_the_code_of_the_others(tmp_path: Path) -> None:
+    async with running(tmp_path, "--data-fragments=1") as cluster:
+        config = newcomer(cluster, tmp_path)
+        await remove_last(cluster)
+        await cluster.nodes[0].propose(MemberAdd(77, config.initial_advertise_peer_urls))
+        assert (await join(config)).k == 1
+
+
+async def test_founders_with_different_codes_refuse_each_other(tmp_path: Path, caplog) -> None:
+    spec = lay_out(3, system="racos", client_port=0)
+    async with AsyncExitStack() as stack, asyncio.timeout(30):
+        nodes = []
+        for each, more in zip(spec.nodes, ([], [], ["--data-fragments=1"]), strict=True):
+            config = parse([*spec.node_flags(each, tmp_path / each.name), *more], {})
+            nodes.append(await stack.enter_async_context(Node(config, identify(config), print)))
+        await asyncio.sleep(1)
+        assert [len(node.mesh.up()) for node in nodes] == [1, 1, 0]
+        assert max(peer.attempts for peer in nodes[2].mesh.statistics().peers) < 10
+    assert "peer has --data-fragments 1, not 2: all need the same" in caplog.text
+
+
 def newcomer_again(config: NodeConfig, *flags: str) -> NodeConfig:
     (url,) = config.initial_advertise_peer_urls
     others = [f"n{number}={other}" for number, other in enumerate(config.others)]

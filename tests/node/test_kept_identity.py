@@ -155,3 +155,17 @@ def test_an_address_is_the_last_one_told(tmp_path: Path) -> None:
     updated = own._replace(peer_urls=("http://table:1",), since=2)
     after = follow(after, table_of(founded, 2, lane, updated))
     assert after.members[lane].peer_urls == ("http://table:1",)
+
+
+def test_a_directory_knows_how_its_values_are_coded(tmp_path: Path) -> None:
+    config = read(tmp_path, f"{FOUNDING} --data-fragments=1")
+    remember(tmp_path, identify(config), config.k)
+    moved(tmp_path, identify(config), 1, ("http://10.0.0.9:2380",))
+    assert read(tmp_path, "").k == read(tmp_path, "--data-fragments=1").k == 1
+    with pytest.raises(ConfigError, match=r"--data-fragments is 2, but .* was made with 1"):
+        read(tmp_path, "--data-fragments=2")
+
+
+def test_an_older_directory_takes_no_flag_for_how_they_are_coded(tmp_path: Path) -> None:
+    remember(tmp_path, found(tmp_path), 2)
+    assert read(tmp_path, "--data-fragments=1").k == 1

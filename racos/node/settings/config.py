@@ -172,6 +172,11 @@ def configure(given: Given) -> NodeConfig:
         raise ConfigError(given.located(str(error))) from None
 
 
+def _made_with(kept: Identity | None) -> int:
+    """k by the directory; 0 if it does not say, or the state does, as after a change of votes."""
+    return 0 if kept is None or kept.generation else kept.data_fragments
+
+
 def _data_dir(given: Given) -> Path:
     """Who starts in a data directory means that one, not a new one in it. The container image's
     volume was such a directory at first."""
@@ -224,7 +229,7 @@ def _configure(given: Given) -> NodeConfig:
         suspect_after=given.seconds("suspect-after"),
         lane_off_after=given.seconds("lane-off-after"),
         max_clock_drift=given.seconds("max-clock-drift"),
-        data_fragments=given.number("data-fragments"),
+        data_fragments=given.number("data-fragments") or _made_with(kept),
         inline_limit=given.number("inline-limit"),
         heal_bytes_per_second=given.number("heal-rate"),
         rewrite_bytes_per_second=given.number("rewrite-rate"),
@@ -478,6 +483,12 @@ def _check_sizes(config: NodeConfig) -> None:
         raise ConfigError(
             f"--data-fragments is {config.data_fragments}: with {config.n} members, {config.f} of "
             f"which may fail, and --engine {config.engine}, want 1 to {most} (0 takes {most})"
+        )
+    made_with = _made_with(config.kept)
+    if made_with and min(made_with, config.n - config.f) != config.k:
+        raise ConfigError(
+            f"--data-fragments is {config.k}, but {config.data_dir} was made with {made_with}, and "
+            "its large values could not be read: take the flag away"
         )
     for flag, size in (
         ("--max-request-bytes", config.max_request_bytes),

@@ -166,7 +166,7 @@ def identify(config: NodeConfig) -> Identity:
     return Identity(cluster, members[lane].id, lane, tuple(members), secret, *since)
 
 
-def remember(directory: Path, identity: Identity) -> None:
+def remember(directory: Path, identity: Identity, data_fragments: int = 0) -> None:
     """Have the data directory say who its member is; see `racos.storage.identity`."""
     members = [stored.Member(*member[:3]) for member in identity.members]
     stored.check_or_create(
@@ -179,6 +179,7 @@ def remember(directory: Path, identity: Identity) -> None:
         changes=identity.changes,
         voters=identity.voters,
         generation=identity.generation,
+        data_fragments=data_fragments,
     )
 
 
