@@ -109,7 +109,7 @@ def save_command(
     with interruptible(), connection.channel(endpoint, ClientTls(cacert, cert, key)) as channel:
         stub = rpc_pb2_grpc.MaintenanceStub(channel)  # type: ignore[no-untyped-call]
         try:
-            token = connection.log_in(channel, connection.caller(user, password)) if user else ()
+            token = connection.log_in(channel, connection.caller(user, password))
             with whole_file(file, PRIVATE) as target:
                 answers = stub.Snapshot(rpc_pb2.SnapshotRequest(), metadata=token)
                 for blob in _verified(answer.blob for answer in answers):

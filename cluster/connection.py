@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Final, TypeAlias, cast
 
 import typer
 
@@ -27,6 +27,7 @@ Password: TypeAlias = Annotated[
 ]
 
 
+ACCOUNT: Final = ("ETCDCTL_USER", "ETCDCTL_PASSWORD")
 _LOGIN_SECONDS: Final = 30.0
 # A member that answers no ping is gone, or paused. etcd allows one in 5 s.
 _OPTIONS: Final = (
@@ -57,11 +58,20 @@ def caller(user: str, password: str) -> str:
 
 
 def log_in(channel: grpc.Channel, user: str) -> tuple[tuple[str, str], ...]:
-    """The metadata of calls by this user, given as NAME:PASSWORD."""
+    """The metadata of calls by this user, given as NAME:PASSWORD; none if there is no user, or
+    the cluster asks for none."""
+    import grpc
+
     from etcdshim.pb import rpc_pb2, rpc_pb2_grpc
 
+    if not user:
+        return ()
     name, _, password = user.partition(":")
     stub = rpc_pb2_grpc.AuthStub(channel)  # type: ignore[no-untyped-call]
     request = rpc_pb2.AuthenticateRequest(name=name, password=password)
-    answer = stub.Authenticate(request, timeout=_LOGIN_SECONDS)
-    return (("token", answer.token),)
+    try:
+        return (("token", stub.Authenticate(request, timeout=_LOGIN_SECONDS).token),)
+    except grpc.RpcError as error:
+        if cast("grpc.Call", error).details() != "etcdserver: authentication is not enabled":
+            raise
+        return ()

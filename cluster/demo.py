@@ -17,6 +17,7 @@ from pathlib import Path
 
 from racos.tls.client import ClientTls
 
+from .connection import ACCOUNT
 from .find import find_program
 from .spec import ClusterError
 from .supervisor import Supervisor
@@ -29,7 +30,9 @@ _WATCHED = "written elsewhere"
 def demonstrate(cluster: Supervisor) -> None:
     """Runs and prints the tour. Raises ClusterError if an answer is not what it must be."""
     demo = _Demo(find_program("etcdctl"), cluster.client_tls())
-    endpoints = cluster.endpoints()
+    endpoints = [cluster.endpoint(name) for name in cluster.names if cluster.is_ready(name)]
+    if not endpoints:
+        raise ClusterError("no node serves: see racos cluster status")
     # With fewer nodes than steps the tour goes round.
     first, second, third = (endpoints[i % len(endpoints)] for i in range(3))
     key = f"hello-{secrets.token_hex(3)}"
@@ -65,7 +68,11 @@ class _Demo:
 
     def __init__(self, etcdctl: str, tls: ClientTls) -> None:
         self._etcdctl = etcdctl
-        clean = {name: text for name, text in os.environ.items() if not name.startswith("ETCD")}
+        clean = {
+            name: text
+            for name, text in os.environ.items()
+            if name in ACCOUNT or not name.startswith("ETCD")
+        }
         self._environ = clean | {"ETCDCTL_API": "3"} | tls.environ()
 
     def say(self, title: str) -> None:

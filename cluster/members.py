@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
 from . import connection
@@ -29,7 +32,7 @@ def add(cluster: LocalCluster, count: int, seconds: float) -> list[str]:
         url = cluster.peer_url(name)
 
         def join(stub: Any, pb: Any, url: str = url) -> None:
-            stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]), timeout=CALL_SECONDS)
+            stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]))
 
         try:
             ask(cluster, endpoint, join)
@@ -39,7 +42,13 @@ def add(cluster: LocalCluster, count: int, seconds: float) -> list[str]:
         cluster.start(name)
         names.append(name)
     voters = (len(cluster.names) - 1) // 2 * 2 + 1
-    _wait(lambda: _figure(cluster, "racos_voters") == voters, seconds, "they have no vote yet")
+
+    def have_votes() -> bool:
+        waiting = sum(_runs(cluster, name) and not cluster.is_ready(name) for name in cluster.names)
+        spare = len(cluster.names) - voters
+        return _figure(cluster, "racos_voters") == voters and waiting <= spare
+
+    _wait(have_votes, seconds, "they have no vote yet")
     return names
 
 
@@ -68,7 +77,7 @@ def replace(cluster: LocalCluster, name: str) -> Path:
 
     def change(stub: Any, pb: Any) -> None:
         _leave(stub, pb, url)
-        stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]), timeout=CALL_SECONDS)
+        stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]))
 
     ask(cluster, serving(cluster), change)
     return cluster.begin_anew(name)
@@ -79,11 +88,11 @@ def _leave(stub: Any, pb: Any, url: str) -> None:
     now, or leave between the two calls."""
     import grpc
 
-    listed = stub.MemberList(pb.MemberListRequest(), timeout=CALL_SECONDS)
+    listed = stub.MemberList(pb.MemberListRequest())
     for member in listed.members:
         if url in member.peerURLs:
             try:
-                stub.MemberRemove(pb.MemberRemoveRequest(ID=member.ID), timeout=CALL_SECONDS)
+                stub.MemberRemove(pb.MemberRemoveRequest(ID=member.ID))
             except grpc.RpcError as error:
                 if cast("grpc.Call", error).code() is not grpc.StatusCode.NOT_FOUND:
                     raise
@@ -98,7 +107,7 @@ def serving(cluster: LocalCluster, but: str = "") -> str:
 
 
 def ask(cluster: LocalCluster, endpoint: str, calls: Callable[[Any, Any], object]) -> None:
-    """Make calls about the members. Raises ClusterError."""
+    """Make calls about the members, as etcdctl's user. Raises ClusterError."""
     import grpc
 
     from etcdshim.pb import rpc_pb2, rpc_pb2_grpc
@@ -106,7 +115,10 @@ def ask(cluster: LocalCluster, endpoint: str, calls: Callable[[Any, Any], object
     with connection.channel(endpoint, cluster.client_tls()) as channel:
         stub = rpc_pb2_grpc.ClusterStub(channel)  # type: ignore[no-untyped-call]
         try:
-            calls(stub, rpc_pb2)
+            user = connection.caller(*(os.environ.get(name, "") for name in connection.ACCOUNT))
+            shown = {"metadata": connection.log_in(channel, user), "timeout": CALL_SECONDS}
+            bound = {name: partial(call, **shown) for name, call in vars(stub).items()}
+            calls(SimpleNamespace(**bound), rpc_pb2)
         except grpc.RpcError as error:
             raise ClusterError(f"{endpoint}: {cast('grpc.Call', error).details()}") from None
 

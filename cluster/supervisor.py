@@ -343,7 +343,7 @@ class Supervisor:
         deadline = time.monotonic() + timeout
         while waiting:
             for name in list(waiting):
-                if self._get(name, path or self.ready_path) is not None:
+                if self._get(name, path or self.ready_path) is not None or self._is_spare(name):
                     waiting.remove(name)
                     if on_ready is not None:
                         on_ready(name)
@@ -415,6 +415,13 @@ class Supervisor:
         if self.state(name) is State.GONE:
             raise ClusterError(f"{name} does not run")
         return self._processes[name]
+
+    def _is_spare(self, name: str) -> bool:
+        """Whether it runs without a vote, as there are more nodes than votes: it is never ready."""
+        if len(self.names) % 2 or self.system != "racos":
+            return False
+        figures = self._figures(name)
+        return figures.get("racos_votes") == 0 and figures["racos_voters"] < len(self.names)
 
     def _last_words(self, name: str) -> str:
         return self.last_log_line(name) or f"nothing yet in {self.log_path(name)}"

@@ -42,7 +42,7 @@ from etcdshim.timekeeper import Timekeeper
 from racos import __version__
 from racos.backup.draft import is_unfinished
 from racos.backup.source import BackupError
-from racos.errors import MemberRemoved, ShelfError, Unavailable
+from racos.errors import MemberRemoved, NotForLearner, ShelfError, Unavailable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
@@ -435,8 +435,7 @@ async def _tell_ready(node: Node, stop: asyncio.Event) -> None:
     has_told = False
     while not stop.is_set():
         try:
-            async with asyncio.timeout(READY_SECONDS):
-                await node.barrier()
+            await _readable(node)
         except (TimeoutError, Unavailable):
             if not has_told:
                 log.warning("server.waiting for a majority of the members")
@@ -451,6 +450,16 @@ async def _tell_ready(node: Node, stop: asyncio.Event) -> None:
             tell(logging.INFO, "ready to serve client requests")
             notify("READY=1", "STATUS=ready to serve client requests")
             return
+
+
+async def _readable(node: Node) -> None:
+    """Raises TimeoutError or Unavailable. A learner can do no more than read what it has."""
+    try:
+        async with asyncio.timeout(READY_SECONDS):
+            await node.barrier()
+    except NotForLearner:
+        if not node.driver.proof.proven:
+            raise
 
 
 async def _close_on(stop: asyncio.Event, services: Services, node: Node) -> None:

@@ -66,7 +66,7 @@ class HttpApp:
             "data_corruption": self._data_corruption,
             "serializable_read": self._serializable_read,
             "linearizable_read": source.linearizable_read,
-            "non_learner": _nothing,  # every member votes
+            "non_learner": _nothing,  # a learner fails the read before
         }
         self._probes: Mapping[str, Mapping[str, _Check]] = {"livez": live, "readyz": ready}
 

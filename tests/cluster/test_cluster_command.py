@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from cluster.find import find_program
 from cluster.spec import free_ports
 from cluster.supervisor import LocalCluster
 from tests.cluster.standin import free_base_port
+from tests.mqtt.processes import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -222,3 +224,39 @@ def test_what_root_removes_stays_the_owners() -> None:
             assert {path.stat().st_uid for path in place.rglob("*")} == {owner}
         finally:
             LocalCluster.open(place).stop_all()
+
+
+def test_a_cluster_with_users_and_a_node_without_a_vote(tmp_path: Path, monkeypatch) -> None:
+    where = f"--data-dir={tmp_path / 'cluster'}"
+    monkeypatch.setitem(ENVIRON, "ETCDCTL_USER", "root")
+    monkeypatch.setitem(ENVIRON, "ETCDCTL_PASSWORD", "secret")
+    racos("cluster", "up", "--detach", "--nodes=1", "--client-port=0", where)
+    try:
+        cluster = LocalCluster.open(tmp_path / "cluster")
+        racos("snapshot", "save", str(tmp_path / "backup"), "--endpoint", cluster.endpoint("n1"))
+        for line in ("user add root:secret", "user grant-role root root", "auth enable"):
+            etcdctl(cluster.endpoint("n1"), *line.split())
+        racos("cluster", "add", "1", where)
+        log = tmp_path / "cluster" / "n2.log"
+        wait_until(lambda: "ready to serve client requests" in log.read_text(), "the learner")
+        racos("cluster", "down", where)
+        racos("cluster", "up", "--detach", where)
+        assert "from the first node" in racos("cluster", "demo", where)
+        racos("cluster", "add", "1", where)
+        cluster = LocalCluster.open(tmp_path / "cluster")
+        assert all(map(cluster.is_ready, cluster.names))
+    finally:
+        racos("cluster", "down", where)
+
+
+def test_members_that_were_given_no_code_know_that_of_their_values(tmp_path: Path) -> None:
+    value = tmp_path / "value"
+    value.write_text("0123456789" * 10_000)
+    with LocalCluster(3, flags=["--data-fragments=1"]) as cluster:
+        there = f"--endpoints={cluster.endpoint('n1')}"
+        racos("put", "k", str(value), there)
+        cluster.stop_all()
+        cluster.spec = replace(cluster.spec, flags=())
+        cluster.start_all()
+        cluster.wait_ready()
+        assert racos("get", "k", there) == value.read_text()

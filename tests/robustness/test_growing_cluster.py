@@ -116,10 +116,10 @@ def test_a_member_that_leaves_after_it_was_listed_has_left(
             super().__init__(channel)
             once = self.MemberRemove
 
-            def twice(request, timeout):
-                once(request, timeout=timeout)
+            def twice(request, **options):
+                once(request, **options)
                 removed.append(request.ID)
-                return once(request, timeout=timeout)
+                return once(request, **options)
 
             self.MemberRemove = twice
 
