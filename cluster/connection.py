@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Final, TypeAlias, cast
 
 import typer
 
-from racos.hosts import proxy_options
+from racos.endpoints import target_of
 from racos.tls.client import CACERT, CERT, KEY, ClientTls
 from racos.tls.pem import TlsFileError
 
@@ -41,15 +41,15 @@ _OPTIONS: Final = (
 def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:
     import grpc
 
-    scheme, _, place = tls.url(endpoint).partition("://")
-    options = (*_OPTIONS, *proxy_options(place))
-    if scheme == "http":
-        return grpc.insecure_channel(place, options)
     try:
+        target = target_of(tls.url(endpoint))
+        options = (*_OPTIONS, *target.options)
+        if not target.is_secure:
+            return grpc.insecure_channel(target.name, options)
         credentials = grpc.ssl_channel_credentials(*tls.pem())
-    except TlsFileError as error:
+    except (TlsFileError, ValueError) as error:
         raise ClusterError(str(error)) from None
-    return grpc.secure_channel(place, credentials, options)
+    return grpc.secure_channel(target.name, credentials, options)
 
 
 def caller(user: str, password: str) -> str:

@@ -16,7 +16,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 import typer
 
-from racos.hosts import is_loopback
+from racos.endpoints import is_loopback, listed
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
 
@@ -130,7 +130,7 @@ def read_sample(at: float, text: str) -> Sample:
 
 def _members(endpoints: str, tls: ClientTls) -> list[str]:
     """Those named, or all that the only one knows."""
-    named = [part.strip() for part in endpoints.split(",") if part.strip()]
+    named = listed(endpoints)
     if not named:
         raise ClusterError("--endpoints is empty")
     if len(named) == 1:

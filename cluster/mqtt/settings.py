@@ -10,9 +10,11 @@ from pathlib import Path
 from typing import Final, NamedTuple, Self
 from urllib.parse import unquote, urlsplit
 
+from racos.endpoints import listed
 from racos.hosts import check_host
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
+from racos.unix_socket import socket_path
 
 from ..spec import ClusterError
 from .topics import KeyTemplate, TopicTemplate, overlap
@@ -147,11 +149,12 @@ def password_of(file: Path | None, variable: str) -> str:
 
 
 def endpoints_of(text: str) -> Sequence[str]:
-    endpoints = [part.strip() for part in text.split(",") if part.strip()]
+    endpoints = listed(text)
     for endpoint in endpoints:
         scheme, _, place = endpoint.rpartition("://")
-        port = place.rpartition(":")[2]
-        if scheme not in ("", "http", "https") or not port.isdecimal():
+        port = place.rstrip("/").rpartition(":")[2]
+        is_tcp = scheme.lower() in ("", "http", "https") and port.isdecimal()
+        if not is_tcp and socket_path(endpoint) is None:
             raise ClusterError(f"--endpoints: HOST:PORT is expected, not {endpoint!r}")
     if not endpoints:
         raise ClusterError("--endpoints names no member")

@@ -18,7 +18,7 @@ from google.protobuf.message import Message
 
 from etcdshim.pb import election_pb2_grpc, lock_pb2_grpc, rpc_pb2, rpc_pb2_grpc
 from racos.client.calls import NoAnswer, Rejected, Unsent
-from racos.hosts import proxy_options
+from racos.endpoints import target_of
 from racos.tls.client import ClientTls
 
 _OPTIONS: list[tuple[str, int]] = [
@@ -71,16 +71,14 @@ class Member:
 
     def __init__(self, endpoint: str, tls: ClientTls) -> None:
         self.endpoint = endpoint
-        self.url = tls.url(endpoint.strip())
-        scheme, _, place = self.url.partition("://")
-        if scheme not in ("http", "https") or not place:
-            raise ValueError(f"an endpoint is HOST:PORT, http://.. or https://.., not {endpoint!r}")
-        options = _OPTIONS + proxy_options(place)
-        if scheme == "https":
+        self.url = tls.url(endpoint)
+        target = target_of(self.url)
+        options = [*_OPTIONS, *target.options]
+        if target.is_secure:
             credentials = grpc.ssl_channel_credentials(*tls.pem())
-            self._channel = grpc.aio.secure_channel(place, credentials, options=options)
+            self._channel = grpc.aio.secure_channel(target.name, credentials, options=options)
         else:
-            self._channel = grpc.aio.insecure_channel(place, options=options)
+            self._channel = grpc.aio.insecure_channel(target.name, options=options)
         self._methods: dict[str, Any] = {}
         for stub in _STUBS:
             self._methods.update(vars(stub(self._channel)))

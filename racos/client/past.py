@@ -82,6 +82,8 @@ def _ask(
     url: str, context: ssl.SSLContext | None, target: str, token: str, seconds: float
 ) -> RevisionAt | Exception:
     """The answer of one member, or what came instead."""
+    if not url.startswith("http"):
+        return Unavailable(f"{url}: times are asked for by TCP only")
     place = urlsplit(url).netloc
     if context is None:
         connection = HTTPConnection(place, timeout=seconds)

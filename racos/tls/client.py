@@ -30,9 +30,11 @@ class ClientTls(NamedTuple):
 
     def url(self, endpoint: str) -> str:
         """The endpoint with its scheme: as for etcdctl, files mean TLS unless http:// is said."""
-        if "://" in endpoint:
-            return endpoint
-        return f"{'https' if any(self) else 'http'}://{endpoint}"
+        scheme, _, place = endpoint.strip().rpartition("://")
+        scheme = scheme.lower() or ("https" if any(self) else "http")
+        if scheme.startswith("http"):
+            place = ("localhost" if place.startswith(":") else "") + place.rstrip("/")
+        return f"{scheme}://{place}"
 
     def context(self) -> ssl.SSLContext:
         """For connections that speak gRPC or plain HTTP. Raises TlsFileError."""

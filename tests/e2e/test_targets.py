@@ -1,5 +1,4 @@
-"""Where people have backups and values written and restored: volumes, pipes, links, full disks; and
-from behind a proxy."""
+"""What people point the commands at: volumes, pipes, links, full disks, and any endpoint."""
 
 import os
 import stat
@@ -10,10 +9,11 @@ from contextlib import closing
 
 import pytest
 
-from cluster.spec import free_ports
+from cluster.commands import run as command
+from cluster.spec import free_ports, lay_out
 from cluster.supervisor import LocalCluster
 from tests.e2e.backups import racos
-from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve
+from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
 from tests.robustness.small_disk import Tmpfs
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -128,6 +128,19 @@ def test_no_proxy_is_asked_for_a_member_on_this_machine(node, write, tmp_path):
         "top", "--endpoints", node.endpoint("n1"), "--interval=0.1", "-ojson", before=proxies
     )
     assert b'"state": "ok"' in shown.stdout
+
+
+def test_endpoints_as_etcdctl_takes_them(tmp_path, capsys):
+    spec = lay_out(1, system="racos", client_port=0)
+    place, socket = spec.nodes[0].endpoint, f"unix://{tmp_path}/a%20b"
+    flags = spec.node_flags(spec.nodes[0], tmp_path / "data")
+    with serving([*flags, f"--listen-client-urls=http://{place},{socket}"]):
+        for endpoint in (socket, f"HTTP://{place}/", f" {place}", place.removeprefix("127.0.0.1")):
+            assert command(["tidy", f"--endpoints={endpoint}"]) == 0
+            assert command(["snapshot", "save", f"{tmp_path}/b", f"--endpoint={endpoint}"]) == 0
+    for endpoint in ("", f"{place},{place}", f"ftp://{place}"):
+        assert command(["snapshot", "save", f"{tmp_path}/b", f"--endpoint={endpoint}"]) == 1
+        assert "an endpoint is HOST:PORT" in capsys.readouterr().err
 
 
 def test_salvage_replaces_nothing_but_a_file(tmp_path):
