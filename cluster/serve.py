@@ -12,6 +12,7 @@ from racos.node.settings.flags import Ask, Asked, ConfigError, help_text, read
 
 def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, version: str) -> int:
     """Runs a node until it is told to stop; the exit code. Wrong flags: one line on stderr, 1."""
+    _open_streams()
     if os.getpid() == 1:
         # In a container. Until the server listens to signals, it takes a handler to end this one.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
@@ -32,6 +33,13 @@ def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, vers
     from etcdshim.server import run
 
     return run(config, program=program)
+
+
+def _open_streams() -> None:
+    """A file of data that got the number of a closed one would be written to by any library."""
+    while (descriptor := os.open(os.devnull, os.O_RDWR)) <= 2:
+        pass
+    os.close(descriptor)
 
 
 def _refuse(program: str, reason: str) -> int:

@@ -339,7 +339,11 @@ class Index:
                 self._db.close()
             del self._db  # which closes it
         else:
-            self._db.close()
+            try:
+                self._db.close()
+            except Exception as error:  # as above; the log has what it lacks
+                if not _lacks_space(error):
+                    raise ShelfError(f"{self.directory}: index cannot be closed: {error}") from None
 
     # -- inside ----------------------------------------------------------------------------------
 

@@ -103,6 +103,7 @@ class TestWrongFlags:
             (["--suspect-after=-1s"], "-suspect-after"),
             (["--listen-peer-urls=https://127.0.0.1:1"], "(--peer-cert-file, --peer-key-file)"),
             (["--cert-file=a.pem"], "--cert-file and --key-file must both be given"),
+            (["--name=gr\udcfcn"], "is not UTF-8"),
             (["--data-fragments=9"], "--data-fragments is 9"),
             (["--initial-cluster=n1=http://127.0.0.1:1"], "find local name"),
             (
@@ -203,6 +204,11 @@ class TestDamage:
     def test_a_log_that_is_gone(self, home: Home) -> None:
         (home.data / SEGMENT).unlink()
         assert "log is missing" in home.refused()
+
+    def test_a_folder_of_the_log_that_is_gone(self, home: Home) -> None:
+        shutil.rmtree(home.data / "log")
+        assert "the log is gone, its index is here" in home.refused()
+        assert not (home.data / "log").exists()
 
     def test_a_truncated_identity(self, home: Home) -> None:
         path = home.data / "identity.json"

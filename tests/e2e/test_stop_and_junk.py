@@ -20,6 +20,7 @@ from cluster.supervisor import LocalCluster
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client, Watch
 from tests.e2e.serving import CLEAN, ROOT, command, serving
+from tests.mqtt.processes import wait_until
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -42,6 +43,31 @@ def test_an_open_watch_does_not_hold_up_the_end(tmp_path: Path, number: signal.S
             began = time.monotonic()
             assert process.wait(PATIENCE) == 0
             assert_time(time.monotonic() - began, STOP_SECONDS_MAX, "until it had stopped, s")
+
+
+def test_without_standard_streams_no_file_takes_their_place(tmp_path: Path) -> None:
+    spec = lay_out(1, system="racos", client_port=0)
+    words = command(spec.node_flags(spec.nodes[0], tmp_path / "n1"))
+    with subprocess.Popen(
+        ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *words], cwd=ROOT
+    ) as process:
+        try:
+            wait_until((tmp_path / "n1" / "index").exists, "its files")
+            assert {os.readlink(f"/proc/{process.pid}/fd/{fd}") for fd in range(3)} == {os.devnull}
+        finally:
+            process.terminate()
+        assert process.wait(PATIENCE) == 0
+
+
+def test_an_index_that_cannot_be_closed_is_told_in_a_line(tmp_path: Path) -> None:
+    spec = lay_out(1, system="racos", client_port=0)
+    with serving(spec.node_flags(spec.nodes[0], tmp_path / "n1")) as process:
+        (tmp_path / "n1").rename(tmp_path / "moved")
+        process.terminate()
+        told = process.stderr.read()
+        assert process.wait(PATIENCE) == 1
+    assert "Traceback" not in told
+    assert "index cannot be closed" in told.splitlines()[-1]
 
 
 def test_the_first_process_of_a_container_can_be_ended_before_it_serves(tmp_path: Path) -> None:

@@ -112,7 +112,7 @@ def test_what_is_damaged_is_put_aside_and_the_node_begins_without_memory(
     assert str(tmp_path / LOG_FOLDER) in told[0]
 
 
-@pytest.mark.parametrize("harm", HARM[:3], ids=lambda harm: harm.__name__)
+@pytest.mark.parametrize("harm", HARM, ids=lambda harm: harm.__name__)
 @pytest.mark.parametrize(("members", "options"), [(1, {}), (3, {"engine": QUEUE})])
 def test_where_nobody_could_be_asked_damage_is_refused(
     tmp_path: Path, members: int, options: dict[str, str], harm: object
@@ -221,7 +221,6 @@ def test_a_single_node_does_not_begin_anew_behind_what_was_put_aside(tmp_path: P
     place = set_aside(tmp_path, "by hand")
     with pytest.raises(LogError, match=f"{place.name} has one that was put aside"):
         started(datadir(tmp_path, 1))
-    log_gone(tmp_path)
     (place / LOG_FOLDER).rename(tmp_path / LOG_FOLDER)
     assert started(datadir(tmp_path, 1)).kept
 

@@ -60,15 +60,10 @@ class DataDir:
     def open(self) -> Index:
         """Open everything; the index. LogError, ShelfError or OSError: see `mend`."""
         self.place.settle()
-        disk = self._disk(self._path / LOG_FOLDER)
-        if self._may_ask and self.place.path.exists() and not disk.list():
-            raise Damaged(f"{self._path / LOG_FOLDER}: the log is gone, its index is here")
-        if aside(self._path) and not self._may_ask and not disk.list():
-            raise LogError(
-                f"{disk.path('')}: there is no log, {aside(self._path)[-1]} has one that was put "
-                "aside, and there are no others to recover from: put it back, or begin anew in "
-                "another directory"
-            )
+        folder = self._path / LOG_FOLDER
+        if not folder.is_dir() or not any(folder.iterdir()):
+            self._check_without_log(folder)
+        disk = self._disk(folder)
         sizes = Sizes.of(disk.space().total)
         ballast = Ballast(disk, sizes.ballast)
         if disk.space().free < sizes.cramped:
@@ -86,6 +81,17 @@ class DataDir:
         self.index = self.place.open()
         self.index.may_flush = self.room.may_flush
         return self.index
+
+    def _check_without_log(self, folder: Path) -> None:
+        """Raise LogError if there are signs that there was one."""
+        if aside(self._path) and not self._may_ask:
+            raise LogError(
+                f"{folder}: there is no log, {aside(self._path)[-1]} has one that was put "
+                "aside, and there are no others to recover from: put it back, or begin anew in "
+                "another directory"
+            )
+        if self.place.path.exists():
+            raise Damaged(f"{folder}: the log is gone, its index is here")
 
     def mend(self, error: Exception) -> None:
         """What `open`, or a start on what it gave, failed with: make the next try worth it, or

@@ -474,6 +474,8 @@ def _check_cluster(config: NodeConfig) -> None:
 def _check_sizes(config: NodeConfig) -> None:
     if not config.name:
         raise ConfigError("--name is empty: give this member a name")
+    if any("\ud800" <= char <= "\udfff" for char in config.name):  # bytes that mean no character
+        raise ConfigError(f"--name {config.name!r} is not UTF-8")
     most = data_fragments_max(config.engine, config.n, config.f)
     if config.kept is None and config.initial_cluster_state == "existing":
         most = max(most, config.data_fragments)  # the others will say how many members there are
