@@ -34,7 +34,7 @@ from racos.storage.identity import IDENTITY_NAME, LOCK_NAME, DirectoryLock
 from racos.storage.log import Log
 from racos.storage.vow import open_vow
 
-__all__ = ["Restored", "restore", "write_member"]
+__all__ = ["Restored", "restore", "shares_ids", "write_member"]
 
 INLINE_LIMIT = 4096  # bytes; fixed, since the members' pieces must not differ
 _PIECE_VERSIONS_MAX = 1000
@@ -90,6 +90,12 @@ def restore(
                     target.rmdir()
             raise
     return Restored(target, versions, len(state.leases), state.revision, state.compact_revision)
+
+
+def shares_ids(source: Source, config: NodeConfig) -> bool:
+    """Whether the new cluster would take a member of the backup's for one of its own."""
+    known = source.state().members
+    return config.n > 1 and any(member.id in known for member in identify(config).members)
 
 
 def _check_empty(target: Path) -> None:

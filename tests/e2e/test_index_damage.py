@@ -134,6 +134,11 @@ def test_a_damaged_value_found_by_a_read_is_never_served(spec: ClusterSpec, data
 
 def test_a_log_that_lacks_what_the_index_has_is_refused(spec: ClusterSpec, data: Path) -> None:
     shutil.rmtree(data / "log")
+    assert "the log is gone, its index is here" in refusal(serve(flags(spec, data)))
+    other = data.with_name("other")
+    with serving(flags(spec, other)) as process:
+        stop(process)
+    (other / "log").rename(data / "log")
     told = refusal(serve(flags(spec, data)))
     assert "log and index do not belong together" in told
 

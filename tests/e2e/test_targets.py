@@ -12,7 +12,7 @@ import pytest
 from cluster.commands import run as command
 from cluster.spec import free_ports, lay_out
 from cluster.supervisor import LocalCluster
-from tests.e2e.backups import racos
+from tests.e2e.backups import member_flags, racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
 from tests.robustness.small_disk import Tmpfs
 
@@ -51,7 +51,11 @@ def volume(tmp_path):
 def run(*words, before=()):
     command = [*before, sys.executable, "-m", "cluster.cli", *map(str, words)]
     return subprocess.run(
-        command, cwd=ROOT, env=CLEAN, capture_output=True, timeout=60, check=False
+        command,
+        env={**CLEAN, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        timeout=60,
+        check=False,
     )
 
 
@@ -156,6 +160,18 @@ def test_a_restore_into_a_mounted_volume(node, volume, tmp_path):
     done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
     assert done.returncode == 0, done.stderr
     assert sorted(os.listdir(volume.inside)) == ["LOCK", "identity.json", "log"]
+
+
+def test_a_restore_under_the_old_ids_is_warned_of(cluster, tmp_path):
+    backup = str(tmp_path / "backup.db")
+    assert racos("snapshot", "save", backup, "--endpoint", cluster.endpoint("n1")).code == 0
+    flags = member_flags(cluster, cluster.spec.nodes[0])
+    same = racos("restore", backup, *flags, f"--data-dir={tmp_path}/a")
+    other = racos(
+        "restore", backup, *flags, f"--data-dir={tmp_path}/b", "--initial-cluster-token=x"
+    )
+    assert (same.code, other.code, other.err) == (0, 0, "")
+    assert "has the ids of the backup's" in same.err
 
 
 def test_no_node_begins_empty_where_a_restore_was_killed(node, tmp_path):
