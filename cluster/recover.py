@@ -8,6 +8,8 @@ from typing import Annotated
 
 import typer
 
+_MEMBERS_MIN = 3  # of a cluster in which one may lose its memory
+
 
 def recover_command(
     directory: Annotated[Path, typer.Argument(metavar="DIR", help="Data directory of a node.")],
@@ -31,6 +33,11 @@ def recover_command(
         print(f"racos: {error.filename or directory}: {error.strerror}", file=sys.stderr)
         raise typer.Exit(1) from None
     print(f"log and index are in {place} now, and nothing was deleted")
+    if 0 < len(identity.members) < _MEMBERS_MIN:
+        print(
+            f"{identity.name} has too few others to be rebuilt by: move both back, or restore a backup"
+        )
+        return
     print(
         f"start {identity.name} as before: it takes everything from the other members, and has no "
         "vote until it has; its log and /metrics (racos_silent_*) tell how far it is"

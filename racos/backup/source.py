@@ -7,6 +7,7 @@ the place. Refused in etcd's words where etcd refuses it, too.
 from __future__ import annotations
 
 import os
+import stat
 from collections.abc import Callable, Iterator
 from hashlib import sha256
 from struct import Struct
@@ -55,7 +56,12 @@ class Source:
 
     def __init__(self, path: str | os.PathLike[str], *, skip_hash_check: bool = False) -> None:
         self.path = os.fspath(path)
-        size = os.stat(path).st_size
+        found = os.stat(path)
+        if stat.S_ISFIFO(found.st_mode):
+            raise BadDatabase(
+                f"{self.path}: a backup is not read in order: save the pipe to a file"
+            )
+        size = found.st_size
         with open(path, "rb") as file:
             if why := not_a_backup(file.read(HEAD_BYTES), size):
                 raise BadDatabase(f"{self.path}: {why}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+import os
 import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -329,6 +330,12 @@ def test_what_is_no_backup_is_called_what_it_is(path: Path, tmp_path: Path, make
     for skip in (False, True):
         with pytest.raises(BadDatabase, match=why):
             Source(other, skip_hash_check=skip)
+
+
+def test_a_pipe_is_called_a_pipe(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(BadDatabase, match="save the pipe to a file"):
+        Source(tmp_path / "pipe")
 
 
 def test_with_a_wrong_hash(path: Path) -> None:

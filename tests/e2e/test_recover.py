@@ -105,7 +105,9 @@ def test_one_that_is_alone_refuses_to_begin_anew(told: Told, tmp_path: Path) -> 
         put_all(cluster, "n1", 0)
         data = cluster.data_path("n1")
         cluster.stop("n1")
-        assert told(data)[0] == 0
+        code, out, _ = told(data)
+        assert code == 0
+        assert "n1 has too few others to be rebuilt by" in out
         code, _, error = told(data)
         assert code == 1
         assert "neither a log nor an index" in error
