@@ -34,9 +34,7 @@ def recover_command(
         raise typer.Exit(1) from None
     print(f"log and index are in {place} now, and nothing was deleted")
     if 0 < len(identity.members) < _MEMBERS_MIN:
-        print(
-            f"{identity.name} has too few others to be rebuilt by: move both back, or restore a backup"
-        )
+        print(f"{identity.name} has too few others to be rebuilt by: move both back, or restore")
         return
     print(
         f"start {identity.name} as before: it takes everything from the other members, and has no "

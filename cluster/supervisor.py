@@ -436,7 +436,7 @@ class LocalCluster(Supervisor):
     def command(self, node: NodeSpec) -> list[str]:
         flags = self.spec.node_flags(node, self.data_path(node.name))
         if self.spec.tls:
-            # Not by names, as those of later members are not known. No client's names a host.
+            # Later members' names are not known yet; but only members' certificates have hosts.
             flags += [
                 *pki.flags(self._tls_path, node.name),
                 "--peer-cert-allowed-hostname=localhost",

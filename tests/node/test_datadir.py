@@ -168,6 +168,14 @@ def test_without_the_whole_log_it_is_put_aside_too(tmp_path: Path) -> None:
     assert len(aside(tmp_path)) == 1
 
 
+def test_a_log_on_a_disk_that_is_not_mounted_is_no_damage(tmp_path: Path) -> None:
+    started(datadir(tmp_path))
+    log_gone(tmp_path)
+    (tmp_path / LOG_FOLDER).symlink_to("elsewhere")
+    with pytest.raises(FileNotFoundError):
+        started(datadir(tmp_path))
+
+
 def test_a_disk_that_fails_is_no_damage(tmp_path: Path) -> None:
     started(datadir(tmp_path))
     data = datadir(tmp_path)

@@ -9,6 +9,7 @@ takes others: a cluster of which no member may fail, and the queue engine, refus
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -61,7 +62,8 @@ class DataDir:
         """Open everything; the index. LogError, ShelfError or OSError: see `mend`."""
         self.place.settle()
         folder = self._path / LOG_FOLDER
-        if not folder.is_dir() or not any(folder.iterdir()):
+        # A link that leads nowhere raises OSError: a disk that is not mounted is no damage.
+        if not os.path.lexists(folder) or not any(folder.iterdir()):
             self._check_without_log(folder)
         disk = self._disk(folder)
         sizes = Sizes.of(disk.space().total)

@@ -490,7 +490,8 @@ def _check_sizes(config: NodeConfig) -> None:
     if made_with and min(made_with, config.n - config.f) != config.k:
         raise ConfigError(
             f"--data-fragments is {config.k}, but {config.data_dir} was made with {made_with}, and "
-            "its large values could not be read: take the flag away"
+            "its large values could not be read: take the flag away, or empty the directory if the "
+            "others have refused it from the start"
         )
     for flag, size in (
         ("--max-request-bytes", config.max_request_bytes),
