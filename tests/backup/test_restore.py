@@ -7,6 +7,7 @@ import gzip
 import os
 import shutil
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -43,7 +44,7 @@ from racos.mvcc.store import Store
 from racos.node.disk.datadir import LOG_FOLDER
 from racos.node.driver import Driver
 from racos.node.ports import World
-from racos.node.settings.config import NodeConfig
+from racos.node.settings.config import NodeConfig, parse
 from racos.node.settings.identity import identify
 from racos.pb import backup_pb2 as pb
 from racos.storage.disk import OsDisk
@@ -224,6 +225,11 @@ def test_bumped_and_compacted(path: Path, store: Store, tmp_path: Path) -> None:
 def test_bump_and_mark_go_together(path: Path, bump: int, mark: bool, tmp_path: Path) -> None:
     with pytest.raises(BackupError, match="--mark-compacted required if --revision-bump > 0"):
         restored(path, config_of("n1", tmp_path / "d"), bump_revision=bump, mark_compacted=mark)
+
+
+def test_the_directory_knows_how_its_values_were_coded(path: Path, tmp_path: Path) -> None:
+    restored(path, replace(config_of("n1", tmp_path / "d"), data_fragments=1))
+    assert parse([f"--data-dir={tmp_path / 'd'}"], {}).k == 1
 
 
 def test_a_directory_in_use_is_left_alone(path: Path, tmp_path: Path) -> None:

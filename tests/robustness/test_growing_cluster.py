@@ -149,3 +149,16 @@ def written_bytes(cluster: LocalCluster) -> float:
     """By all logs so far."""
     metric = "racos_log_written_bytes_total"
     return sum([cluster.figure(name, metric) or 0 for name in cluster.names])
+
+
+def test_members_that_know_an_earlier_code_are_let_in() -> None:
+    """With five votes it is 3; one member was away meanwhile, and the flags still say 2."""
+    with LocalCluster(3, flags=["--data-fragments=2"]) as cluster:
+        cluster.kill("n3")
+        add(cluster, 2, PATIENCE)
+        cluster.start("n3")
+        cluster.wait_ready(PATIENCE)
+        cluster.kill("n1")
+        replace(cluster, "n1")
+        cluster.wait_ready(PATIENCE)
+        assert_healthy(cluster)
