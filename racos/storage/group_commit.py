@@ -55,6 +55,7 @@ class GroupCommit:
         "_segment_bytes",
         "_writes",
         "file",
+        "has_ended",
         "opened",
         "ran",
         "sequence",
@@ -88,12 +89,19 @@ class GroupCommit:
         self.size = size  # of all writes, in bytes
         self.opened: list[tuple[int, File]] = []  # segments that `run` created
         self.ran = False
+        self.has_ended = False  # it ran, or has failed
 
     def run(self) -> None:
         """Write and sync. OSError is final: end the process, never retry.
 
         But for want of space, as long as ballast can be given for it.
         """
+        try:
+            self._run()
+        finally:
+            self.has_ended = True
+
+    def _run(self) -> None:
         for write in self._writes:
             if write.creates:
                 self._create(write.header)

@@ -399,7 +399,7 @@ class Log:
 
     def close(self) -> None:
         """Close the files. What is queued is dropped: it was promised to nobody."""
-        assert self._flight is None or self._flight.ran, "a commit is running"
+        assert self._flight is None or self._flight.has_ended, "a commit is running"
         for file in self._files.values():
             file.close()
         self._files.clear()
