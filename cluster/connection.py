@@ -29,13 +29,7 @@ Password: TypeAlias = Annotated[
 
 ACCOUNT: Final = ("ETCDCTL_USER", "ETCDCTL_PASSWORD")
 _LOGIN_SECONDS: Final = 30.0
-# A member that answers no ping is gone, or paused. etcd allows one in 5 s.
-_OPTIONS: Final = (
-    ("grpc.keepalive_time_ms", 6000),
-    ("grpc.keepalive_timeout_ms", 20_000),
-    ("grpc.http2.ping_timeout_ms", 20_000),
-    ("grpc.http2.max_pings_without_data", 0),
-)
+_OPTIONS: Final = (("grpc.keepalive_timeout_ms", 20_000),)  # until sent data is confirmed
 
 
 def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:

@@ -26,10 +26,7 @@ _OPTIONS: list[tuple[str, int]] = [
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.min_reconnect_backoff_ms", 1000),  # also how long a connection may take to be made
     ("grpc.max_reconnect_backoff_ms", 1000),
-    # A member that does not answer pings is gone, or paused. etcd allows one in 5 s.
-    ("grpc.keepalive_time_ms", 6000),
-    ("grpc.keepalive_timeout_ms", 3000),
-    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.keepalive_timeout_ms", 3000),  # until sent data is confirmed
     ("grpc.max_receive_message_length", -1),
     ("grpc.use_local_subchannel_pool", 1),
 ]

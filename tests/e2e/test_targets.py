@@ -1,17 +1,26 @@
 """What people point the commands at: volumes, pipes, links, full disks, and any endpoint."""
 
 import os
+import socket
 import stat
 import subprocess
 import sys
 import threading
+import time
 from contextlib import closing
 
+import grpc
 import pytest
 
+from cluster import connection
 from cluster.commands import run as command
 from cluster.spec import free_ports, lay_out
 from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.pb.rpc_pb2_grpc import WatchStub
+from racos import endpoints
+from racos.client.plain import Client
+from racos.tls.client import ClientTls
 from tests.e2e.backups import member_flags, racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
 from tests.robustness.small_disk import Tmpfs
@@ -136,10 +145,10 @@ def test_no_proxy_is_asked_for_a_member_on_this_machine(node, write, tmp_path):
 
 def test_endpoints_as_etcdctl_takes_them(tmp_path, capsys):
     spec = lay_out(1, system="racos", client_port=0)
-    place, socket = spec.nodes[0].endpoint, f"unix://{tmp_path}/a%20b"
+    place, unix = spec.nodes[0].endpoint, f"unix://{tmp_path}/a%20b"
     flags = spec.node_flags(spec.nodes[0], tmp_path / "data")
-    with serving([*flags, f"--listen-client-urls=http://{place},{socket}"]):
-        for endpoint in (socket, f"HTTP://{place}/", f" {place}", place.removeprefix("127.0.0.1")):
+    with serving([*flags, f"--listen-client-urls=http://{place},{unix}"]):
+        for endpoint in (unix, f"HTTP://{place}/", f" {place}", place.removeprefix("127.0.0.1")):
             assert command(["tidy", f"--endpoints={endpoint}"]) == 0
             assert command(["snapshot", "save", f"{tmp_path}/b", f"--endpoint={endpoint}"]) == 0
     for endpoint in ("", f"{place},{place}", f"ftp://{place}"):
@@ -160,6 +169,58 @@ def test_a_restore_into_a_mounted_volume(node, volume, tmp_path):
     done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
     assert done.returncode == 0, done.stderr
     assert sorted(os.listdir(volume.inside)) == ["LOCK", "identity.json", "log"]
+
+
+def test_a_restore_onto_a_full_disk_says_so_and_leaves_nothing(node, volume, tmp_path):
+    backup = tmp_path / "backup.db"
+    assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0
+    (volume.inside / "lost+found").mkdir()
+    (volume.inside / "lost+found" / "x").write_bytes(bytes(volume.free_bytes() - len(VALUE) // 2))
+    done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
+    assert (done.returncode, done.stderr) == (1, b"racos: No space left on device\n")
+    assert os.listdir(volume.inside) == ["lost+found"]
+
+
+def test_a_member_that_falls_silent_is_given_up(monkeypatch):
+    sooner = [(name, value // 10) for name, value in endpoints.PINGS]
+    monkeypatch.setattr(endpoints, "PINGS", sooner)
+    with (
+        LocalCluster(3) as own,
+        Client(own.endpoints()) as watching,
+        Client(own.endpoint("n2")) as writing,
+        connection.channel(own.endpoint("n1"), ClientTls()) as channel,
+    ):
+        events = watching.watch("a", start=writing.put("a", "0").revision)
+        next(events)
+        asked = [pb.WatchRequest(create_request={"key": b"b"})]
+        answers = WatchStub(channel).Watch(iter(asked), timeout=30)
+        next(answers)
+        own.pause("n1")
+        began = time.monotonic()
+        writing.put("a", "1")
+        assert next(events).value == b"1"
+        with pytest.raises(grpc.RpcError) as caught:
+            next(answers)
+        assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
+        assert time.monotonic() - began < 30  # gRPC by itself waits a minute
+
+
+def test_a_backup_that_is_told_to_end_leaves_no_draft(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        words = [
+            "snapshot",
+            "save",
+            tmp_path / "b",
+            f"--endpoint=127.0.0.1:{silent.getsockname()[1]}",
+        ]
+        saving = [sys.executable, "-m", "cluster.cli", *words]
+        with subprocess.Popen(saving, cwd=ROOT, env=CLEAN) as process:
+            silent.settimeout(30)
+            with silent.accept()[0]:
+                assert len(contents(tmp_path)) == 1
+                process.terminate()
+                assert process.wait(30) != 0
+    assert contents(tmp_path) == {}
 
 
 def test_a_restore_under_the_old_ids_is_warned_of(cluster, tmp_path):
