@@ -13,6 +13,7 @@ from typing import Annotated, Final
 import typer
 
 import racos
+from racos.endpoints import listed
 from racos.unix_socket import socket_path
 
 from .help import Commands
@@ -134,17 +135,13 @@ def _anchored(name: str, text: str) -> str:
         return os.path.abspath(text)
     if name == "log-outputs":
         return ",".join(
-            word if word in _STREAMS else os.path.abspath(word) for word in _words(text)
+            word if word in _STREAMS else os.path.abspath(word) for word in listed(text)
         )
     if name.endswith("-urls"):
-        for url in _words(text):
+        for url in listed(text):
             if (path := socket_path(url)) is not None and not os.path.isabs(path):
                 raise ClusterError(f"--{name} {url}: a service needs a whole path, unix:///..")
     return text
-
-
-def _words(text: str) -> list[str]:
-    return [word.strip() for word in text.split(",") if word.strip()]
 
 
 def _kept(settings: Path) -> dict[str, str]:
@@ -158,10 +155,10 @@ def _kept(settings: Path) -> dict[str, str]:
 
 def _written_places(texts: dict[str, str], data: Path) -> list[Path]:
     """The directories that the member writes in, but for the one that systemd makes for it."""
-    files = [word for word in _words(texts.get("log-outputs", "")) if word not in _STREAMS]
+    files = [word for word in listed(texts.get("log-outputs", "")) if word not in _STREAMS]
     for name, text in texts.items():
         if name.startswith("listen-"):
-            files += filter(None, map(socket_path, _words(text)))
+            files += filter(None, map(socket_path, listed(text)))
     places = {Path(texts["data-dir"]), *(Path(file).parent for file in files)}
     return sorted(place for place in places if {data, _DEVICES}.isdisjoint((place, *place.parents)))
 

@@ -151,9 +151,8 @@ def password_of(file: Path | None, variable: str) -> str:
 def endpoints_of(text: str) -> Sequence[str]:
     endpoints = listed(text)
     for endpoint in endpoints:
-        scheme, _, place = endpoint.rpartition("://")
-        port = place.rstrip("/").rpartition(":")[2]
-        is_tcp = scheme.lower() in ("", "http", "https") and port.isdecimal()
+        scheme, _, place = ClientTls().url(endpoint).partition("://")
+        is_tcp = scheme in ("http", "https") and place.rpartition(":")[2].isdecimal()
         if not is_tcp and socket_path(endpoint) is None:
             raise ClusterError(f"--endpoints: HOST:PORT is expected, not {endpoint!r}")
     if not endpoints:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.commands import run
+from cluster.mqtt.settings import endpoints_of
 
 OUT = ("--prefix=/a/", "--topic=a/{name}")
 BROKER = "--broker=mqtt://127.0.0.1"
@@ -94,3 +95,8 @@ def test_loops_are_refused(
     # Without a loop, the next thing that is looked at is wrong.
     told = refusal(capsys, BROKER, *both, "--endpoints=,")
     assert ("loop" in told) == loops
+
+
+def test_endpoints_as_etcdctl_takes_them() -> None:
+    taken = ["HTTP://a:1/", "unix:///run/racos.sock", ":2379"]
+    assert endpoints_of(" , ".join(taken)) == taken
