@@ -97,19 +97,17 @@ class GroupCommit:
         But for want of space, as long as ballast can be given for it.
         """
         try:
-            self._run()
+            for write in self._writes:
+                if write.creates:
+                    self._create(write.header)
+                buffers = self._buffers(write)
+                sync = partial(self.file.write_sync, buffers, write.offset)
+                insist(sync, self._ballast, write.size)
+            if self._going:
+                self._remove()
+            self.ran = True
         finally:
             self.has_ended = True
-
-    def _run(self) -> None:
-        for write in self._writes:
-            if write.creates:
-                self._create(write.header)
-            buffers = self._buffers(write)
-            insist(partial(self.file.write_sync, buffers, write.offset), self._ballast, write.size)
-        if self._going:
-            self._remove()
-        self.ran = True
 
     def _create(self, header: SegmentHeader) -> None:
         # All of the segment before is durable here; replay takes that for granted.
