@@ -41,6 +41,16 @@ def test_one_becomes_three() -> None:
         assert cluster.value(id_, b"b3") == b"after"
 
 
+def test_the_votes_change_again_without_a_pause() -> None:
+    """The member that has just said that values are coded anew is the only one to propose it."""
+    cluster = Growing(3)
+    cluster.do(1, Put(b"a", b"before"))
+    for id_ in (3, 2):
+        cluster.remove(id_, through=1)
+    assert cluster.run(2.0, agreed(cluster, 1)), cluster.describe()
+    assert cluster.run(2.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
+
+
 def test_a_backup_under_way_ends_with_the_generation() -> None:
     """The next one's store would compact what it needs."""
     cluster = Growing()

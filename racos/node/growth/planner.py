@@ -42,7 +42,8 @@ class Planner:
         self._reach = BEHIND_WINDOWS * settings.rounds_max * settings.quorum.total
         self._looked_at = -inf
         self._wanted_since: float | None = None
-        self._proposed_at = -inf
+        # By `recoding`, so that the next change need not wait because its end was proposed.
+        self._proposed_at: dict[int, float] = {}
 
     def tick(self, now: float) -> None:
         if now - self._looked_at < LOOK_SECONDS:
@@ -70,9 +71,9 @@ class Planner:
             self._wanted_since = now
         before_me = driver.live(now) & (1 << driver.me) - 1
         due = self._wanted_since + before_me.bit_count() * TAKE_OVER_SECONDS
-        if now < max(due, self._proposed_at + AGAIN_SECONDS):
+        if now < max(due, self._proposed_at.get(members.recoding, -inf) + AGAIN_SECONDS):
             return
-        self._proposed_at = now
+        self._proposed_at[members.recoding] = now
         if members.recoding:
             driver.submit(MembersSettled(members.recoding), _Unheard())
             return
