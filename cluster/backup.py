@@ -61,7 +61,7 @@ def restore_command(
     To be done for each member, with the same backup and the same description of the cluster.
     """
     from racos.backup.reader import BadDatabase
-    from racos.backup.restore import restore, shares_ids
+    from racos.backup.restore import restore
     from racos.backup.source import BackupError, Source
     from racos.node.settings.config import ConfigError, parse
     from racos.storage.identity import IdentityError
@@ -82,20 +82,12 @@ def restore_command(
             made = restore(
                 source, config, bump_revision=bump_revision, mark_compacted=mark_compacted
             )
-            is_alike = shares_ids(source, config)
     except (BackupError, BadDatabase, ConfigError, IdentityError, LogError) as error:
         raise ClusterError(str(error)) from None
     print(
         f"restored {made.versions} versions and {made.leases} leases at revision {made.revision} "
         f"into {made.directory}"
     )
-    if is_alike:
-        print(
-            "racos: warning: the new cluster has the ids of the backup's. If that was Racos, never "
-            "start one of its members on an old directory, or restore all with another "
-            "--initial-cluster-token",
-            file=sys.stderr,
-        )
 
 
 @snapshot_app.command("save")

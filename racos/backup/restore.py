@@ -6,6 +6,9 @@ nothing else is special about it: it replays them, serves them to one that is be
 fragments and codes values as any other. The pieces depend on the file and on the cluster's shape
 alone, so all members that are restored from one file have the same ones.
 
+A digest of the pieces is the cluster's origin, and members talk only to those with the same. The
+ids cannot tell them apart: with the old token and URLs, the new cluster has those of the old one.
+
 The files get their places when they are complete, so nobody starts from what a crash leaves.
 """
 
@@ -14,6 +17,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,7 +38,7 @@ from racos.storage.identity import IDENTITY_NAME, LOCK_NAME, DirectoryLock
 from racos.storage.log import Log
 from racos.storage.vow import open_vow
 
-__all__ = ["Restored", "restore", "shares_ids", "write_member"]
+__all__ = ["Restored", "restore", "write_member"]
 
 INLINE_LIMIT = 4096  # bytes; fixed, since the members' pieces must not differ
 _PIECE_VERSIONS_MAX = 1000
@@ -90,12 +94,6 @@ def restore(
                     target.rmdir()
             raise
     return Restored(target, versions, len(state.leases), state.revision, state.compact_revision)
-
-
-def shares_ids(source: Source, config: NodeConfig) -> bool:
-    """Whether the new cluster would take a member of the backup's for one of its own."""
-    known = source.state().members
-    return config.n > 1 and any(member.id in known for member in identify(config).members)
 
 
 def _check_empty(target: Path) -> None:
@@ -163,6 +161,8 @@ def write_member(
             writer.flush()
         finally:
             log.close()
+        if config.n > 1:  # whoever joins a lone member gets a new id
+            remember(directory, identity._replace(origin=writer.origin))
     OsDisk(directory).sync_directory()
     return versions
 
@@ -207,9 +207,16 @@ class _Writer:
         self._encoder = BatchEncoder(Codec(config.k, config.n), INLINE_LIMIT)
         self._held = self._quorum.share(identity.lane, 1)
         self._position = 0
+        self._digest = sha256()
+
+    @property
+    def origin(self) -> int:
+        """Of a cluster that begins with what was added; never 0."""
+        return int.from_bytes(self._digest.digest()[:8], "big") or 1
 
     def add(self, command: Command) -> None:
         payload = self._encoder.prepare([command]).payload
+        self._digest.update(payload.descriptor)  # which has the digests of coded values
         round_, lane = divmod(self._position, self._quorum.total)
         for record in (
             PayRecord(lane, round_, payload, self._held, says_one=False),

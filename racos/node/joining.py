@@ -55,6 +55,7 @@ def answer(
             "data_fragments": data_fragments,
             "voters": identity.voters or len(identity.members),
             "generation": identity.generation,
+            "origin": f"{identity.origin:x}",
             "members": [
                 {"id": f"{member.id:x}", "name": member.name, "peer_urls": member.peer_urls}
                 for member in identity.members
@@ -153,6 +154,7 @@ def _read(data: bytes, config: NodeConfig) -> _Told:
             int(fields["changes"]),
             _voters(fields, len(members)),
             int(fields.get("generation", 0)),
+            origin=int(fields.get("origin", "0"), 16),
         ),
         str(fields["engine"]),
         int(fields["data_fragments"]),

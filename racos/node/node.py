@@ -183,6 +183,8 @@ class Node:
             advertise=identity.members[identity.lane].peer_urls,
             window=ROUNDS_MAX,
             data_fragments=self._flagged_fragments,
+            origin=identity.origin,
+            on_origin=self._take_origin,
             queue_bytes_max=min(room, LENGTH_MAX),
             frame_bytes_max=room,
             tls=open_credentials(
@@ -662,6 +664,21 @@ class Node:
         """k, as long as it rests on the flags; in later generations it is part of the state."""
         is_first = not (self.identity.generation or self.driver.generation)
         return self.driver.quorum.data if is_first else 0
+
+    def _take_origin(self, origin: int) -> bool:
+        """A member of a restored cluster that has lost its directory cannot know it from its flags.
+        One that has anything is of another cluster with the same ids."""
+        if self._stopped or self.driver.applier.position or not self._data.is_blank:
+            return False
+        identity = self.identity._replace(origin=origin)
+        try:
+            remember(self.config.data_dir, identity)
+        except (OSError, IdentityError) as error:
+            self._fail(error)
+            return False
+        log.info("member.origin %x: the others were restored from a backup", origin)
+        self.identity = identity
+        return True
 
     def _answer(self, urls: tuple[str, ...]) -> bytes:
         """To a new member that is reached there."""

@@ -130,6 +130,11 @@ def _identities(directories: Sequence[Path]) -> Iterator[tuple[Path, Identity]]:
             raise NotSalvaged(f"{directory}: not the data directory of a member")
         if cluster is not None and identity.cluster_id != cluster.cluster_id:
             raise NotSalvaged(f"{directory} is of another cluster than {directories[0]}")
+        if cluster is not None and identity.origin != cluster.origin:
+            raise NotSalvaged(
+                f"{directory} is of another cluster than {directories[0]}: "
+                "they were not restored from the same backup"
+            )
         cluster = identity
         if directory.resolve() not in seen:
             seen.add(directory.resolve())

@@ -24,8 +24,8 @@ __all__ = [
 ]
 
 # 1: the members are those with whom the cluster began; 2: they have changed since; 3: so has the
-# number of those with a vote.
-IDENTITY_VERSION = 3
+# number of those with a vote; 4: the cluster has an origin.
+IDENTITY_VERSION = 4
 IDENTITY_NAME = "identity.json"
 _TEMPORARY = "identity.json.new"
 LOCK_NAME = "LOCK"
@@ -60,6 +60,7 @@ class Identity(NamedTuple):
     voters: int = 0  # so many positions have a vote; 0: all
     generation: int = 0  # how often their number had changed when it was written
     data_fragments: int = 0  # k when the directory was made; 0: made before that was noted
+    origin: int = 0  # u64, names the backup with which the cluster began; 0: none is noted
 
 
 class DirectoryLock:
@@ -119,6 +120,7 @@ def check_or_create(
     voters: int = 0,
     generation: int = 0,
     data_fragments: int = 0,
+    origin: int = 0,
 ) -> bool:
     """Check that the directory is this member's, or make it so; returns whether it was made. What
     it does not say yet, and names and addresses that have changed, are written. `data_fragments`
@@ -128,7 +130,7 @@ def check_or_create(
     """
     found = find_identity(directory)
     since = changes, voters, generation, data_fragments if found is None else found.data_fragments
-    wanted = Identity(member_id, cluster_id, name, tuple(members), coin_secret, *since)
+    wanted = Identity(member_id, cluster_id, name, tuple(members), coin_secret, *since, origin)
     if found is not None:
         _compare(Path(directory), found, wanted)
         if not members:
@@ -166,16 +168,16 @@ def _parse(path: Path, data: bytes) -> Identity:
             raise IdentityError(
                 f"{path}: format version {version} is newer than {IDENTITY_VERSION}"
             )
-        member_id = int(fields["member_id"], 16)
+        member_id = _u64(fields["member_id"])
         members = tuple(
-            Member(int(each["id"], 16), str(each["name"]), tuple(map(str, each["peer_urls"])))
+            Member(_u64(each["id"]), str(each["name"]), tuple(map(str, each["peer_urls"])))
             for each in fields.get("members", ())
         )
         if members and member_id not in (member.id for member in members):
             raise ValueError("it is not one of the members")
         return Identity(
             member_id,
-            int(fields["cluster_id"], 16),
+            _u64(fields["cluster_id"]),
             str(fields["name"]),
             members,
             bytes.fromhex(fields.get("coin_secret", "")),
@@ -183,9 +185,17 @@ def _parse(path: Path, data: bytes) -> Identity:
             int(fields.get("voters", 0)),
             int(fields.get("generation", 0)),
             int(fields.get("data_fragments", 0)),
+            _u64(fields.get("origin", "0")),
         )
     except (ValueError, KeyError, TypeError) as error:
         raise IdentityError(f"{path}: damaged: {error}") from None
+
+
+def _u64(text: str) -> int:
+    number = int(text, 16)
+    if not 0 <= number < 1 << 64:
+        raise ValueError(f"{text} is out of range")
+    return number
 
 
 def _compare(directory: Path, found: Identity, wanted: Identity) -> None:
@@ -199,10 +209,17 @@ def _compare(directory: Path, found: Identity, wanted: Identity) -> None:
     raise IdentityError(f"{directory}: data directory belongs to {difference}{hint}")
 
 
+def _version(identity: Identity) -> int:
+    """The lowest that can say it, so that earlier versions go on where they can."""
+    if identity.origin:
+        return 4
+    return 3 if identity.voters else 2 if identity.changes else 1
+
+
 def _write(directory: str | os.PathLike[str], identity: Identity) -> None:
     """All or nothing, also across a power loss."""
     fields: dict[str, object] = {
-        "version": IDENTITY_VERSION if identity.voters else 2 if identity.changes else 1,
+        "version": _version(identity),
         "member_id": f"{identity.member_id:x}",
         "cluster_id": f"{identity.cluster_id:x}",
         "name": identity.name,
@@ -220,6 +237,8 @@ def _write(directory: str | os.PathLike[str], identity: Identity) -> None:
         fields["generation"] = identity.generation
     if identity.data_fragments:  # earlier versions pass it over, so it needs no version
         fields["data_fragments"] = identity.data_fragments
+    if identity.origin:
+        fields["origin"] = f"{identity.origin:x}"
     disk = OsDisk(directory)
     if _TEMPORARY in disk.list():
         disk.remove(_TEMPORARY)

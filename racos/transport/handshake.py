@@ -33,6 +33,7 @@ HANDSHAKE_BYTES_MAX = 1024
 
 _HELLO = b"HELO"
 _ALSO = b"ALSO"  # a hello over a second network: earlier versions refuse it, and lose nothing
+_RESTORED = b"REST"  # a hello with an origin: earlier versions refuse it, and have none
 _WELCOME = b"WELC"
 _REFUSAL = b"NOPE"
 _QUESTION = b"WHO?"  # of a new member, which has no id yet: and where it is reached
@@ -43,6 +44,7 @@ _START = struct.Struct("<4sI")  # kind, protocol version
 _LAYOUT = struct.Struct("<4sIQQQI")
 _TOKEN = struct.Struct("<Q")  # behind a welcome, but not of earlier versions
 _FRAGMENTS = struct.Struct("<B")  # behind the token, likewise
+_ORIGIN = struct.Struct("<Q")  # behind the hello of a restored cluster's member
 _JOINING = struct.Struct("<QB")  # behind a hello over a second network
 _UNCONNECTED = "is not connected by another way"
 
@@ -87,6 +89,9 @@ class Self(NamedTuple):
     urls: Sequence[str] = ()  # where the others reach this one
     removed: Sequence[int] = ()  # members that have left
     data_fragments: Callable[[], int] = lambda: 0  # all must have the same; 0: need not be compared
+    # The backup with which the cluster began, 0 if none; all must have the same. It is given the
+    # origin of a member that calls, or 0.
+    origin: Callable[[int], int] = lambda _theirs: 0
 
     @property
     def member_id(self) -> int:
@@ -96,17 +101,22 @@ class Self(NamedTuple):
         """What the dialling end says to the replica it expects in `lane`."""
         if joins is not None:
             return self._pack(_ALSO, self.member_ids[lane]) + _JOINING.pack(*joins)
-        hello = self._pack(_HELLO, self.member_ids[lane])
+        if origin := self.origin(0):
+            hello = self._pack(_RESTORED, self.member_ids[lane]) + _ORIGIN.pack(origin)
+        else:
+            hello = self._pack(_HELLO, self.member_ids[lane])
         urls = " ".join(self.urls).encode()
         return hello + urls if len(hello) + len(urls) <= HANDSHAKE_BYTES_MAX else hello
 
     def admit(self, frame: bytes) -> int:
         """The lane of the replica that says this hello; Refused if it must not come in."""
-        sender = self._check(frame, _ALSO if frame[:4] == _ALSO else _HELLO)
+        sender = self._check(frame, frame[:4] if frame[:4] in (_ALSO, _RESTORED) else _HELLO)
         if sender in self.removed:
             raise Refused(f"is member {sender:x}, {_REMOVED}")
         if not sender or sender not in self.member_ids or sender == self.member_id:
             raise Refused(f"is member {sender:x}, which is no peer here")
+        if frame[:4] != _ALSO:  # that one needs the token of a connection that was let in
+            self._check_origin(_told_origin(frame))
         return self.member_ids.index(sender)
 
     def welcome(self, lane: int, token: int = 0) -> bytes:
@@ -133,6 +143,14 @@ class Self(NamedTuple):
                 raise OtherCode(f"has --data-fragments {theirs}, not {own}: all need the same")
         return int(_TOKEN.unpack_from(rest)[0]) if len(rest) >= _TOKEN.size else 0
 
+    def _check_origin(self, theirs: int) -> None:
+        own = self.origin(theirs)
+        if theirs != own:
+            raise Refused(
+                f"{_beginning(theirs)}, while member {self.member_id:x} {_beginning(own)}: restore "
+                "all from one file with the same flags, or start the odd one on an empty directory"
+            )
+
     def _pack(self, kind: bytes, receiver: int) -> bytes:
         own = self.cluster_id, self.member_id, receiver, self.window
         return _LAYOUT.pack(kind, PROTOCOL_VERSION, *own)
@@ -155,6 +173,18 @@ class Self(NamedTuple):
         return int(sender)
 
 
+def _told_origin(hello: bytes) -> int:
+    if hello[:4] != _RESTORED:
+        return 0
+    if len(hello) < _LAYOUT.size + _ORIGIN.size:
+        raise Refused("does not speak the peer protocol")
+    return int(_ORIGIN.unpack_from(hello, _LAYOUT.size)[0])
+
+
+def _beginning(origin: int) -> str:
+    return f"began with backup {origin:x}" if origin else "began with no backup"
+
+
 def joining(hello: bytes) -> Joining | None:
     """What a good hello says if it joins another connection. Refused if it makes no sense."""
     if hello[:4] != _ALSO:
@@ -174,7 +204,8 @@ def unconnected() -> Unconnected:
 
 def told_urls(hello: bytes) -> tuple[str, ...]:
     """Where the sender of a good hello says that it is reached; none if it does not, or badly."""
-    urls = tuple(hello[_LAYOUT.size :].decode(errors="replace").split())
+    start = _LAYOUT.size + (_ORIGIN.size if hello[:4] == _RESTORED else 0)
+    urls = tuple(hello[start:].decode(errors="replace").split())
     try:
         for url in urls:
             parse_url(url)

@@ -80,6 +80,8 @@ class Mesh:
         advertise: Sequence[str] = (),
         window: int = 0,
         data_fragments: Callable[[], int] = lambda: 0,
+        origin: int = 0,
+        on_origin: Callable[[int], bool] = lambda _origin: False,
         queue_bytes_max: int = 64 << 20,
         frame_bytes_max: int = FRAME_BYTES_MAX,
         tls: Credentials | None = None,
@@ -91,6 +93,7 @@ class Mesh:
 
         `on_removed`: a peer says that this member has left.
         `on_question(urls)`: what a new member that is reached there has to know; b"" if nobody is.
+        `on_origin(origin)`: a peer has one, and this member has none; whether it takes that one.
 
         `queue_bytes_max` bounds what waits for one peer. ValueError for a bad url.
         """
@@ -108,7 +111,10 @@ class Mesh:
             self._advertise,
             self._removed,
             data_fragments,
+            self._settle_origin,
         )
+        self._origin = origin
+        self._on_origin = on_origin
         self._tls = tls
         self._listen = [(url, *parse_url(url)) for url in listen]
         self._peers = {
@@ -406,6 +412,17 @@ class Mesh:
             incoming.transport.abort()
         else:
             self._accepted.add(incoming)
+
+    def _settle_origin(self, theirs: int) -> int:
+        """The own one, after a peer has told its."""
+        if theirs and not self._origin and self._on_origin(theirs):
+            self._origin = theirs
+            for peer in self._peers.values():  # who was let in so far has none
+                self._end_incoming(peer)
+                self._end_outgoing(peer)
+            for outgoing in list(self._dialled):  # nor has who is about to answer
+                outgoing.transport.abort()
+        return self._origin
 
     def _incoming_admitted(self, incoming: Incoming) -> int:
         assert incoming.lane is not None

@@ -21,7 +21,7 @@ from etcdshim.pb.rpc_pb2_grpc import WatchStub
 from racos import endpoints
 from racos.client.plain import Client
 from racos.tls.client import ClientTls
-from tests.e2e.backups import member_flags, racos
+from tests.e2e.backups import racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
 from tests.robustness.small_disk import Tmpfs
 
@@ -221,18 +221,6 @@ def test_a_backup_that_is_told_to_end_leaves_no_draft(tmp_path):
                 process.terminate()
                 assert process.wait(30) != 0
     assert contents(tmp_path) == {}
-
-
-def test_a_restore_under_the_old_ids_is_warned_of(cluster, tmp_path):
-    backup = str(tmp_path / "backup.db")
-    assert racos("snapshot", "save", backup, "--endpoint", cluster.endpoint("n1")).code == 0
-    flags = member_flags(cluster, cluster.spec.nodes[0])
-    same = racos("restore", backup, *flags, f"--data-dir={tmp_path}/a")
-    other = racos(
-        "restore", backup, *flags, f"--data-dir={tmp_path}/b", "--initial-cluster-token=x"
-    )
-    assert (same.code, other.code, other.err) == (0, 0, "")
-    assert "has the ids of the backup's" in same.err
 
 
 def test_no_node_begins_empty_where_a_restore_was_killed(node, tmp_path):

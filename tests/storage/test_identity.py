@@ -96,6 +96,17 @@ def test_only_where_members_have_changed_is_the_format_another_one(tmp_path: Pat
     assert '"version": 2' in path.read_text()
 
 
+def test_earlier_versions_are_kept_from_a_directory_with_an_origin(tmp_path: Path) -> None:
+    """They would forget it."""
+    path = tmp_path / "identity.json"
+    path.write_text(AS_BEFORE)
+    known = read_identity(tmp_path)
+    assert known.origin == 0
+    check_or_create(tmp_path, **known._replace(origin=2**64 - 1)._asdict())
+    assert read_identity(tmp_path) == known._replace(origin=2**64 - 1)
+    assert '"version": 4' in path.read_text()
+
+
 @pytest.mark.parametrize(
     ("content", "text"),
     [
@@ -108,7 +119,12 @@ def test_only_where_members_have_changed_is_the_format_another_one(tmp_path: Pat
             '"members": [{"id": "8", "name": "b", "peer_urls": []}]}',
             "damaged: it is not one of the members",
         ),
-        ('{"version": 4}', "format version 4 is newer than 3"),
+        ('{"version": 1, "member_id": "-7"}', "damaged: -7 is out of range"),
+        (
+            '{"version": 4, "member_id": "7", "cluster_id": "1", "name": "a", "origin": "-1"}',
+            "damaged: -1 is out of range",
+        ),
+        ('{"version": 5}', "format version 5 is newer than 4"),
     ],
 )
 def test_what_cannot_be_read_is_refused_in_one_line(

@@ -84,6 +84,11 @@ class DataDir:
         self.index.may_flush = self.room.may_flush
         return self.index
 
+    @property
+    def is_blank(self) -> bool:
+        """Whether nothing was ever logged here, or put aside."""
+        return not self.log.last_sequence and not aside(self._path)
+
     def _check_without_log(self, folder: Path) -> None:
         """Raise LogError if there are signs that there was one."""
         if aside(self._path) and not self._may_ask:

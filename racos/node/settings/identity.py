@@ -66,6 +66,7 @@ class Identity(NamedTuple):
     changes: int = 0  # of the members, since the cluster began
     voters: int = 0  # so many positions have a vote; 0: all, and there were never more or fewer
     generation: int = 0  # how often that number had changed, as far as the directory knows
+    origin: int = 0  # names the backup with which the cluster began; see `racos.backup.restore`
 
 
 class Now(NamedTuple):
@@ -135,7 +136,7 @@ def _called_now(
 
 def identify(config: NodeConfig) -> Identity:
     """The identity that a configuration gives. Raises ConfigError if two members get one id."""
-    token, kept, since = config.initial_cluster_token, config.kept, (0, 0, 0)
+    token, kept, since = config.initial_cluster_token, config.kept, (0, 0, 0, 0)
     if kept is None:
         ids = [member_id(urls, token) for _, urls in config.initial_cluster]
         if len(set(ids)) != len(ids):
@@ -146,7 +147,7 @@ def identify(config: NodeConfig) -> Identity:
         ids = [member.id for member in kept.members]
         cluster = kept.cluster_id
         secret = kept.coin_secret or coin_secret(cluster, token)
-        since = kept.changes, kept.voters, kept.generation
+        since = kept.changes, kept.voters, kept.generation, kept.origin
     members = [
         Member(
             id=id_,
@@ -180,6 +181,7 @@ def remember(directory: Path, identity: Identity, data_fragments: int = 0) -> No
         voters=identity.voters,
         generation=identity.generation,
         data_fragments=data_fragments,
+        origin=identity.origin,
     )
 
 
