@@ -48,6 +48,9 @@ GHOST = b""  # the value at a revision that exists only so that revisions go on 
 _REVISION = Struct(">QcQ")
 _NUMBER = Struct(">Q")
 _TOMBSTONE = b"t"
+_U64 = (1 << 64) - 1
+# Of protobuf's tag and a number or length, by its bits; a field that is 0 or empty is left out.
+_FIELD_BYTES = [0, *(1 + (bits + 6) // 7 for bits in range(1, 65))]
 
 
 class MemberFacts(NamedTuple):
@@ -91,19 +94,14 @@ def encode_version(kv: KeyValue, value: bytes) -> bytes:
 
 def encoded_size(kv: KeyValue) -> int:
     """How long `encode_version` makes it, without its value's bytes."""
-    if not kv.version:
-        return pb.KeyValue(key=kv.key).ByteSize()
-    size = pb.KeyValue(
-        key=kv.key,
-        create_revision=kv.create_revision,
-        mod_revision=kv.mod_revision,
-        version=kv.version,
-        lease=kv.lease,
-    ).ByteSize()
-    length = len(kv.value) if isinstance(kv.value, bytes) else kv.value.length
-    if not length:
+    key, create, mod, version, value, lease = kv
+    size = _FIELD_BYTES[len(key).bit_length()] + len(key)
+    if not version:
         return size
-    return size + 1 + (length.bit_length() + 6) // 7 + length
+    length = len(value) if isinstance(value, bytes) else value.length
+    for number in (create, mod, version, length, lease & _U64):
+        size += _FIELD_BYTES[number.bit_length()]
+    return size + length
 
 
 def entries(bucket: bytes, facts: Facts) -> Iterator[tuple[bytes, bytes]]:

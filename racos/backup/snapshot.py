@@ -12,7 +12,8 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing
 from hashlib import sha256
-from itertools import islice
+from itertools import islice, zip_longest
+from operator import attrgetter
 
 from racos.backup.contents import (
     BUCKETS,
@@ -36,6 +37,7 @@ Load = Callable[[Sequence[CodedValue]], Awaitable[list[bytes]]]
 _STEP = 256  # versions handled without a pause
 _GROUP_BYTES_MAX = 4 << 20  # of values on their way here at once, but never less than one value
 _BLOCK_BYTES = 32 << 10  # what one message carries, as with etcd
+_NAME = attrgetter("revision", "key", "number")
 
 _Change = tuple[bytes, Named | None]  # None: a ghost
 
@@ -94,9 +96,9 @@ class Snapshot:
         digest = sha256()
         rest = b""
         async with aclosing(self._pages()) as pages:
-            async for page in pages:
-                digest.update(page)
-                rest += page
+            async for some in pages:
+                digest.update(some)
+                rest += some
                 whole = len(rest) - len(rest) % _BLOCK_BYTES
                 for start in range(0, whole, _BLOCK_BYTES):
                     yield rest[start : start + _BLOCK_BYTES]
@@ -111,12 +113,12 @@ class Snapshot:
 
     async def _sort(self) -> None:
         """Name all versions in the order of the file."""
-        for versions in self._view.steps(_STEP):
-            for kv in versions:
-                if self._leave_out(kv):
-                    continue
-                name = Named(kv.mod_revision, kv.key, encoded_size(kv), not kv.version)
-                self._names.add(name)
+        for versions in self._view.numbered_steps(_STEP):
+            self._names.add_all(
+                (kv.mod_revision, kv.key, encoded_size(kv), not kv.version, number)
+                for kv, number in versions
+                if not self._leave_out(kv)
+            )
             await asyncio.sleep(0)
         self._names.finish()
 
@@ -147,30 +149,21 @@ class Snapshot:
                 continue
             for group in _groups(self._changes()):
                 await self._add(writer, group)
-                for page in writer.take():
-                    yield page
+                yield b"".join(writer.take())
                 await asyncio.sleep(0)
         writer.finish()
-        for page in writer.take():
-            yield page
+        yield b"".join(writer.take())
 
     async def _add(self, writer: Writer, group: Sequence[_Change]) -> None:
-        versions = [(key, None if name is None else self._version(name)) for key, name in group]
-        coded = [
-            kv.value for _, kv in versions if kv is not None and isinstance(kv.value, CodedValue)
-        ]
+        versions = self._view.named([_NAME(name) for _, name in group if name is not None])
+        coded = [kv.value for kv in versions if isinstance(kv.value, CodedValue)]
         loaded = dict(zip(coded, await self._load(coded), strict=True)) if coded else {}
-        for key, kv in versions:
-            if kv is None:
+        for (key, _), kv in zip_longest(group, versions):
+            if kv is None:  # a ghost is the last of all
                 writer.add(key, GHOST)
                 continue
             data = kv.value if isinstance(kv.value, bytes) else loaded[kv.value]
             writer.add(key, encode_version(kv, data))
-
-    def _version(self, name: Named) -> KeyValue:
-        if name.is_tombstone:
-            return KeyValue(name.key, 0, name.revision, 0, b"", 0)
-        return self._view.version(name.key, name.revision)
 
 
 def _groups(changes: Iterator[_Change | None]) -> Iterator[list[_Change]]:

@@ -1,24 +1,27 @@
 """Puts a view's versions into revision order, though they come by key.
 
-Only names are kept: the revision, how long the entry will be, and the key, packed, so about 24
+Only names are kept: the revision, how long the entry will be, and the key, packed, so about 26
 bytes and the key for each version; the versions themselves are looked up when their turn comes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import marshal
+from collections.abc import Iterable, Iterator
+from functools import partial
 from heapq import merge
-from itertools import chain, groupby, islice
+from itertools import chain, groupby
 from operator import itemgetter
-from struct import Struct
 from typing import NamedTuple
 
+from racos.mvcc.keyindex import PRESENT
 from racos.mvcc.view import View
 
 __all__ = ["Named", "Sorting"]
 
 _RUN = 4096  # names sorted at a time, a few milliseconds
-_HEAD = Struct("<QIIB")  # revision, size, length of key, whether it is a tombstone
+_BLOCK = 16  # names packed together; one block of each run is open while they are merged
+_REVISION_AND_KEY = itemgetter(0, 1)
 
 
 class Named(NamedTuple):
@@ -28,28 +31,34 @@ class Named(NamedTuple):
     key: bytes
     size: int  # of its entry in the file
     is_tombstone: bool
+    number: int = PRESENT  # see `View.numbered_steps`
+
+
+_Fields = tuple[int, bytes, int, bool, int]  # of a Named; `marshal` takes plain tuples only
+_named = partial(tuple.__new__, Named)
 
 
 class Sorting:
     """`add` all names in any order, `finish`, then iterate as often as wanted."""
 
     def __init__(self) -> None:
-        self._runs: list[bytes] = []
-        self._open: list[Named] = []
+        self._runs: list[list[bytes]] = []
+        self._open: list[_Fields] = []
 
     def add(self, name: Named) -> None:
-        self._open.append(name)
-        if len(self._open) == _RUN:
+        self.add_all([(*name,)])
+
+    def add_all(self, names: Iterable[_Fields]) -> None:
+        self._open += names
+        if len(self._open) >= _RUN:
             self.finish()
 
     def finish(self) -> None:
         """Close the run that is open."""
-        self._open.sort(key=_revision_and_key)  # stable: changes of one key stay in order
-        parts: list[bytes] = []
-        for revision, key, size, is_tombstone in self._open:
-            parts += (_HEAD.pack(revision, size, len(key), is_tombstone), key)
-        self._runs.append(b"".join(parts))
-        self._open = []
+        names, self._open = self._open, []
+        names.sort(key=_REVISION_AND_KEY)  # stable: changes of one key stay in order
+        starts = range(0, len(names), _BLOCK)
+        self._runs.append([marshal.dumps(names[start : start + _BLOCK]) for start in starts])
 
     def in_order(self, view: View) -> Iterator[tuple[int, Named] | None]:
         """(place within its revision, name) of every version; and None for each that is put aside
@@ -58,26 +67,17 @@ class Sorting:
         Which place a change had is known as far back as the history goes; before it, places are
         given by key order.
         """
-        names = merge(*map(_unpack, self._runs), key=_revision_and_key)
+        runs = [chain.from_iterable(map(marshal.loads, run)) for run in self._runs]
+        names = map(_named, merge(*runs, key=_REVISION_AND_KEY))
         for revision, group in groupby(names, key=itemgetter(0)):
-            first = list(islice(group, 2))
-            if len(first) == 1 or revision < view.first:
-                yield from enumerate(chain(first, group))  # noqa: B031 (the rest of it)
-            else:
-                yield from _as_changed(revision, chain(first, group), view)  # noqa: B031
-
-
-def _unpack(run: bytes) -> Iterator[Named]:
-    at = 0
-    while at < len(run):
-        revision, size, length, is_tombstone = _HEAD.unpack_from(run, at)
-        at += _HEAD.size
-        yield Named(revision, run[at : at + length], size, bool(is_tombstone))
-        at += length
-
-
-def _revision_and_key(name: Named) -> tuple[int, bytes]:
-    return name.revision, name.key
+            first, second = next(group), next(group, None)  # noqa: B031 (the next of it)
+            if second is None:
+                yield 0, first
+                continue
+            all_ = chain((first, second), group)  # noqa: B031 (the rest of it)
+            yield from (
+                enumerate(all_) if revision < view.first else _as_changed(revision, all_, view)
+            )
 
 
 def _as_changed(

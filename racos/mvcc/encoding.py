@@ -158,6 +158,11 @@ def split_past_key(entry: bytes) -> tuple[bytes, int]:
     return entry[:-_AGE_BYTES], _AGE.unpack_from(entry, len(entry) - _AGE_BYTES)[0]
 
 
+def number_of_past(entry: bytes) -> int:
+    number: int = _AGE.unpack_from(entry, len(entry) - _AGE_BYTES)[1]
+    return number
+
+
 def key_of_past(prefix: bytes) -> bytes:
     """The key that `past_of` wrote."""
     return prefix[1 : -len(_END)].replace(b"\x00\xff", b"\x00")

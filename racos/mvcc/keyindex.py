@@ -35,6 +35,7 @@ from racos.mvcc.encoding import (
     encode_coded,
     encode_record,
     key_of_past,
+    number_of_past,
     past_bound,
     past_key,
     past_of,
@@ -53,12 +54,14 @@ from racos.mvcc.sums import Sums, version_hash
 from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
+PRESENT = FINAL_NUMBER + 1  # in place of the number of a past version
 _NEVER = 1 << 63  # a revision above all
 _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
+Stored: TypeAlias = tuple[bytes, int, bytes]  # a key, the number of its version, the record
 Referred = Callable[[CodedValue, int], None]
 Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that keys lose
 
@@ -473,10 +476,11 @@ class KeyIndex:
 
     def histories(self, above: bytes) -> Iterator[list[KeyValue]]:
         """For each key above that one, in order, all versions that are there, oldest first."""
-        versions = chain.from_iterable(self.stored(above, _VERSIONS_AT_ONCE))
+        stored = chain.from_iterable(self.stored(above, _VERSIONS_AT_ONCE))
+        versions = (decode_record(key, data) for key, _, data in stored)
         return (list(group) for _, group in groupby(versions, key=_KEY))
 
-    def stored(self, above: bytes, least: int) -> Iterator[list[KeyValue]]:
+    def stored(self, above: bytes, least: int) -> Iterator[list[Stored]]:
         """The versions of `histories`, so many at a time. Writes may go on in between: then
         the parts are larger, and of what was there at the beginning nothing is missed or doubled.
 
@@ -490,18 +494,41 @@ class KeyIndex:
             count = pace.step(least)
             end = self.order.end_after(start, count)
             past = islice(self._shelf.scan(cursor, _past_end(end)), count)
-            found = [(key_of_past(split_past_key(entry)[0]), entry, data) for entry, data in past]
+            found = [
+                (key_of_past(split_past_key(entry)[0]), number_of_past(entry), data)
+                for entry, data in past
+            ]
             if len(found) == count:
                 end = found[-1][0] + b"\x00"
             live = self._shelf.scan(LIVE + start, _live_end(end))
-            found += [(entry[1:], b"", data) for entry, data in live]
+            found += [(entry[1:], PRESENT, data) for entry, data in live]
             found.sort(key=_KEY)  # of a key, the past stays first
-            yield [decode_record(key, data) for key, _, data in found[:count]]
+            yield found[:count]
             if len(found) < count:
                 return
-            key, entry, _ = found[count - 1]
-            start = key if entry else key + b"\x00"
-            cursor = entry + b"\x00" if entry else past_bound(start)
+            key, number, data = found[count - 1]
+            if number == PRESENT:
+                start = key + b"\x00"
+                cursor = past_bound(start)
+            else:
+                start, cursor = key, past_key(key, record_fields(data)[1], number) + b"\x00"
+
+    def named(self, names: Sequence[tuple[int, bytes, int]]) -> list[bytes | None]:
+        """The records of versions by revision, key and number, as `stored` had them: those that
+        were present then may be past ones by now. The cache stays as it is."""
+        keys = [key for _, key, number in names if number == PRESENT]
+        present = iter(self._records.peek_all(keys, apart=True))
+        records = [next(present) if number == PRESENT else None for _, _, number in names]
+        entries = {
+            place: past_key(key, revision, min(number, FINAL_NUMBER))
+            for place, (revision, key, number) in enumerate(names)
+            if not (record := records[place]) or record_fields(record)[1] != revision
+        }
+        if entries:
+            self.settle()
+            for place, data in zip(entries, self._shelf.many([*entries.values()]), strict=True):
+                records[place] = data
+        return records
 
     def _count(self, revision: int) -> None:
         """Number the changes of a revision."""

@@ -8,13 +8,12 @@ anything, and can be read in small steps.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import groupby, islice
-from operator import attrgetter
-from typing import TypeVar
+from itertools import islice, pairwise
+from typing import TypeVar, cast
 
 from racos.errors import Corrupt, ShelfClosed
 from racos.mvcc.command import Event, KeyValue
-from racos.mvcc.encoding import encode_record
+from racos.mvcc.encoding import decode_records, encode_record, record_fields
 from racos.mvcc.history import FIRST_WRITE, History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.recoding import Recoded
@@ -63,17 +62,34 @@ class View:
     def steps(self, count: int) -> Iterator[list[KeyValue]]:
         """All versions in key order, each key's oldest first; a step looks at so many, however many
         one key has. Raises Corrupt at the end if what was read is not what was written."""
-        read, held = 0, list[KeyValue]()
-        parts = self._index.stored(b"", count)
+        return ([kv for kv, _ in step] for step in self.numbered_steps(count))
+
+    def numbered_steps(self, count: int) -> Iterator[list[tuple[KeyValue, int]]]:
+        """As `steps`, each version with its number for `named`: one revision may change a key
+        more than once."""
+        read, held = 0, list[tuple[KeyValue, int]]()
+        parts, compacted = self._index.stored(b"", count), self.compact_revision
         while (some := next(self._while_open(parts), None)) is not None:
-            read += self._hashes(some)
-            by_key = [list(group) for _, group in groupby(held + some, key=attrgetter("key"))]
-            # Whether the last one is kept may depend on the next; then those before it are not.
-            is_open = bool(by_key) and by_key[-1][-1].mod_revision < self.compact_revision
-            held = by_key.pop()[-1:] if is_open else []
-            yield self._kept(by_key)
+            seen = [each for each in some if record_fields(each[2])[1] <= self.revision]
+            keys, numbers, records = zip(*seen, strict=True) if seen else ((), (), ())
+            read += self._hashes(keys, records)
+            versions = [*held, *zip(decode_records(keys, records), numbers, strict=True)]
+            held = versions[-1:]  # whether it is kept depends on the next one
+            yield [
+                each
+                for each, (following, _) in pairwise(versions)
+                if _is_kept(each[0], following, compacted)
+            ]
         self._check(read)
-        yield self._kept([held])
+        yield [each for each in held if _is_kept(each[0], None, compacted)]
+
+    def named(self, names: Sequence[tuple[int, bytes, int]]) -> list[KeyValue]:
+        """Versions that a step has shown, by revision, key and number. Raises Corrupt."""
+        records = self._while_open(self._index).named(names)
+        if not all(records):
+            revision, key, _ = names[records.index(None)]
+            raise Corrupt(f"the version of {key!r} at revision {revision} is gone")
+        return decode_records([key for _, key, _ in names], cast(list[bytes], records))
 
     def versions(self, above: bytes, keys_max: int) -> tuple[list[KeyValue], bytes | None]:
         """As a step, but with all versions of the next keys above that one.
@@ -81,14 +97,16 @@ class View:
         Also the last of those keys, to go on from; None when there are no more.
         """
         by_key = list(islice(self._while_open(self._index).histories(above), keys_max))
-        self._read = (self._read if above else 0) + sum(map(self._hashes, by_key))
+        seen = [kv for each in by_key for kv in each if kv.mod_revision <= self.revision]
+        hashes = self._hashes([kv.key for kv in seen], map(encode_record, seen))
+        self._read = (self._read if above else 0) + hashes
         if len(by_key) == keys_max:
             return self._kept(by_key), by_key[-1][0].key
         self._check(self._read)
         return self._kept(by_key), None
 
     def version(self, key: bytes, revision: int) -> KeyValue:
-        """The version of the key that this revision wrote, which a step has named."""
+        """The live version with which this revision has left the key."""
         kv = self._while_open(self._index).peek(key)
         if kv is None or kv.mod_revision != revision:
             kv = self._index.at(key, revision)
@@ -126,9 +144,8 @@ class View:
     def _kept(self, by_key: Iterable[Sequence[KeyValue]]) -> list[KeyValue]:
         return [kv for each in by_key for kv in kept(each, self.revision, self.compact_revision)]
 
-    def _hashes(self, versions: Iterable[KeyValue]) -> int:
-        seen = [kv for kv in versions if kv.mod_revision <= self.revision]
-        hashes = [version_hash(kv.key, encode_record(kv)) for kv in seen]
+    def _hashes(self, keys: Iterable[bytes], records: Iterable[bytes]) -> int:
+        hashes = list(map(version_hash, keys, records))
         return sum(map(self._originals.get, hashes, hashes))
 
     def _check(self, read: int) -> None:
@@ -137,22 +154,18 @@ class View:
 
 
 def kept(versions: Iterable[KeyValue], revision: int, compact_revision: int) -> Iterator[KeyValue]:
-    """One key's versions, oldest first, up to `revision` that a compaction keeps.
+    """One key's versions, oldest first, up to `revision` that a compaction keeps."""
+    seen = [kv for kv in versions if kv.mod_revision <= revision]
+    pairs = zip(seen, [*seen[1:], None], strict=False)
+    return (kv for kv, following in pairs if _is_kept(kv, following, compact_revision))
 
-    That is each above it, and the newest at or below it, unless that is an older tombstone: all at
-    the very revision stay, so that a watch from there on sees them (etcd's rule).
-    """
-    newest: KeyValue | None = None
-    for kv in versions:
-        if kv.mod_revision > revision:
-            break
-        if kv.mod_revision < compact_revision:
-            newest = kv
-            continue
-        if newest is not None:
-            if newest.version and kv.mod_revision > compact_revision:
-                yield newest
-            newest = None
-        yield kv
-    if newest is not None and newest.version:
-        yield newest
+
+def _is_kept(kv: KeyValue, following: KeyValue | None, compact_revision: int) -> bool:
+    """A compaction keeps each version above it, and the newest at or below it, unless that is an
+    older tombstone: all at the very revision stay, so that a watch from there on sees them (etcd's
+    rule)."""
+    if kv.mod_revision >= compact_revision:
+        return True
+    if following is not None and following.key == kv.key:
+        return kv.version > 0 and following.mod_revision > compact_revision
+    return kv.version > 0

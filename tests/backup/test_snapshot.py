@@ -11,7 +11,7 @@ from racos.backup.contents import GHOST, revision_key
 from racos.backup.reader import Database
 from racos.backup.snapshot import Snapshot
 from racos.backup.source import Source
-from racos.errors import RequestTimedOut
+from racos.errors import Corrupt, RequestTimedOut
 from racos.mvcc.command import (
     Alarm,
     AlarmKind,
@@ -27,6 +27,7 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.mvcc.digest import digest
+from racos.mvcc.encoding import FINAL_NUMBER, past_key
 from racos.mvcc.store import Store
 from tests.backup.files import backup, facts_of, nothing_to_load, save, settle
 
@@ -133,3 +134,13 @@ async def test_a_revision_without_a_change_is_kept_by_a_ghost(tmp_path: Path) ->
     assert versions(path) == [(b"k", 3, 2)]
     with Database(path, path.stat().st_size - 32) as database:
         assert list(database.entries(b"key"))[-1] == (revision_key(1000, 0, False), GHOST)
+
+
+async def test_a_version_that_is_gone_when_its_turn_comes_ends_it() -> None:
+    store = filled(Put(b"a", b"1"))
+    snapshot = Snapshot(store.view(), nothing_to_load, facts_of(store))
+    await snapshot.prepare()
+    store.apply(Put(b"a", b"2"))
+    store.shelf.delete(past_key(b"a", 2, FINAL_NUMBER))
+    with pytest.raises(Corrupt, match="the version of b'a' at revision 2 is gone"):
+        await anext(snapshot.blocks())
