@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from racos.backup.contents import GHOST, revision_key
+from racos.backup.contents import GHOST, encode_version, encoded_size, revision_key
 from racos.backup.reader import Database
 from racos.backup.snapshot import Snapshot
 from racos.backup.source import Source
@@ -144,3 +144,11 @@ async def test_a_version_that_is_gone_when_its_turn_comes_ends_it() -> None:
     store.shelf.delete(past_key(b"a", 2, FINAL_NUMBER))
     with pytest.raises(Corrupt, match="the version of b'a' at revision 2 is gone"):
         await anext(snapshot.blocks())
+
+
+@pytest.mark.parametrize("number", [0, 1, 127, 128, 2**14, 2**21 - 1, 2**63 - 1, -1, -(2**63)])
+def test_the_size_of_an_entry_is_known_without_making_it(number: int) -> None:
+    value, revision = bytes(number % 2**21), max(number, 1)
+    for version in (0, revision):
+        kv = KeyValue(b"k" + value, revision, revision, version, value, number)
+        assert encoded_size(kv) == len(encode_version(kv, value))
