@@ -352,7 +352,7 @@ class Store:
     def is_long(self, request: Range) -> bool:
         """Whether `range` may take long, so that `range_in_steps` is better."""
         wanted = request.revision
-        at = wanted if self.compact_revision <= wanted < self.revision else 0
+        at = wanted if max(self.compact_revision, 1) <= wanted < self.revision else 0
         return is_long(self._index, request, at, self._history)
 
     def range_in_steps(self, request: Range) -> Steps[RangeResult]:

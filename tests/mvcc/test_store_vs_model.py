@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 
-from racos.mvcc.command import Range
+from racos.mvcc.command import Range, RangeResult
 from racos.mvcc.errors import StoreError
 from racos.mvcc.shelf import MemoryShelf, Shelf
+from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.storage.index import Index
 from tests.mvcc.calls import Calls
@@ -36,15 +37,25 @@ def shelf(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Shelf]:
 
 @pytest.mark.parametrize("seed", range(4))
 def test_store_and_model_give_the_same_answers(seed: int, shelf: Shelf) -> None:
+    compare(seed, shelf, CALLS)
+
+
+def test_young_stores_and_their_models_give_the_same_answers() -> None:
+    """Most were never compacted, as a long run soon is."""
+    for seed in range(100, 300):
+        compare(seed, MemoryShelf(), 30)
+
+
+def compare(seed: int, shelf: Shelf, count: int) -> None:
     store, model = Store(shelf), Model()
     calls = Calls(random.Random(seed))
     rng = random.Random(seed)
-    for number in range(CALLS):
+    for number in range(count):
         if rng.random() < 0.3:
             store = unnoticed(store, number, rng)
         call = calls.next(store.revision)
         if isinstance(call, Range):
-            ours, theirs = outcome(store.range, call), outcome(model.range, call)
+            ours, theirs = outcome(read, store, call), outcome(model.range, call)
         else:
             ours = outcome(store.apply, call, load(store.values_needed(call)))
             theirs = outcome(model.apply, plain_command(call))
@@ -54,6 +65,11 @@ def test_store_and_model_give_the_same_answers(seed: int, shelf: Shelf) -> None:
         if number % CALLS_PER_DEEP_CHECK == 0:
             assert_same_state(store, model)
     assert_same_state(store, model)
+
+
+def read(store: Store, request: Range) -> RangeResult:
+    """As the services do."""
+    return finish(store.range_in_steps(request)) if store.is_long(request) else store.range(request)
 
 
 def unnoticed(store: Store, number: int, rng: random.Random) -> Store:
