@@ -33,7 +33,7 @@ class NodeSpec:
     name: str
     client_port: int
     peer_port: int
-    joins: bool = False  # it took the place of another member: the cluster was there before it
+    joins: bool = False  # the members have changed: without its directory it has to ask who it is
 
     @property
     def endpoint(self) -> str:

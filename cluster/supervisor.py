@@ -255,12 +255,14 @@ class Supervisor:
 
     def begin_anew(self, name: str) -> Path:
         """Start a node that joins the others on an empty directory; where its old one is now."""
-        node, aside = self._node(name), self._put_aside(name)
-        joined = replace(node, joins=True)
-        nodes = tuple(joined if each is node else each for each in self.spec.nodes)
-        self.spec = replace(self.spec, nodes=nodes)
+        aside = self._put_aside(name)
+        self._change_members(self.spec.nodes)
         self.start(name)
         return aside
+
+    def _change_members(self, nodes: Iterable[NodeSpec]) -> None:
+        """From now on the flags give other ids than the cluster has, the founders' flags too."""
+        self.spec = replace(self.spec, nodes=tuple(replace(node, joins=True) for node in nodes))
 
     def _put_aside(self, name: str) -> Path:
         """The directory of a node that has left gets another name."""
@@ -278,7 +280,7 @@ class Supervisor:
         """One node more, that is to join the others; its name. It is not started."""
         numbers = [int(name[1:]) for name in self.names if name[1:].isdecimal()]
         name = f"n{max(numbers, default=0) + 1}"
-        self.spec = replace(self.spec, nodes=(*self.spec.nodes, next_node(self.spec, name)))
+        self._change_members((*self.spec.nodes, next_node(self.spec, name)))
         if self.spec.tls:
             hosts = {name: ("127.0.0.1", "localhost")}
             pki.make(self._tls_path, hosts, [], days=_CERTIFICATE_DAYS, replace=True)
@@ -288,9 +290,7 @@ class Supervisor:
     def forget(self, name: str) -> Path:
         """A node that has left, and has ended; where its directory is now."""
         aside = self._put_aside(name)
-        self.spec = replace(
-            self.spec, nodes=tuple([node for node in self.spec.nodes if node.name != name])
-        )
+        self._change_members(node for node in self.spec.nodes if node.name != name)
         self._processes.pop(name, None)
         self._save()
         return aside

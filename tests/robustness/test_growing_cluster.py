@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -92,6 +93,21 @@ async def test_the_last_member_goes_on_when_those_before_it_leave() -> None:
             await load.more_puts(30, ("n5",), PATIENCE)
         assert cluster.figure("n5", "racos_voters") == 3
         assert_healthy(cluster)
+
+
+@pytest.mark.parametrize("founders", [1, 5])
+def test_a_founder_that_loses_its_directory_after_a_change_is_rebuilt(founders: int) -> None:
+    with LocalCluster(founders) as cluster:
+        if founders == 1:
+            add(cluster, 2, PATIENCE)
+        for name in cluster.names[3:]:
+            remove(cluster, name, PATIENCE)
+        cluster.wait_ready(PATIENCE)
+        cluster.kill("n1")
+        shutil.rmtree(cluster.data_path("n1"))
+        cluster.start("n1")
+        cluster.wait_ready(PATIENCE)
+        assert cluster.figure("n1", "racos_voters") == 3
 
 
 def test_a_member_that_is_asked_to_remove_itself_answers() -> None:
