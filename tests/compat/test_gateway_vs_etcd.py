@@ -190,9 +190,10 @@ def test_a_stream_that_ends_with_an_error(both: Both) -> None:
     lines = [each.ask("watch", body, {"grpc-timeout": "300m"}) for each in both]
     (status, (created, theirs)), (own_status, (own_created, own)) = lines
     assert (own_status, own_created) == (status, created)
-    # Which code etcd gives is a race in it; later versions also call it `code`.
+    # Which code and text etcd gives is a race in it; later versions also call it `code`.
     assert own["error"].keys() == theirs["error"].keys() | {"code"}
-    assert own["error"]["message"] == theirs["error"]["message"]
+    assert own["error"]["message"] == "context deadline exceeded"
+    assert theirs["error"]["message"].endswith(("context deadline exceeded", "code: CANCEL"))
 
 
 def test_lock_and_election(both: Both) -> None:
