@@ -51,7 +51,8 @@ _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
 _READ_AHEAD_BYTES = 8 << 10  # of such entries; a client that writes alone leaves one for each put
 _PASSED_MAX = 4096  # changes to other keys than a reader wants, about a millisecond
 # What a compaction spares of the versions that its own revision replaced: the small objects that go
-# with a lease they share, or one as large as a request may be.
+# with a lease they share, or one as large as a request may be. Members compare what is left, so
+# all need the same bounds.
 _REPLACED_MAX = 1024
 _REPLACED_BYTES_MAX = 2 << 20
 

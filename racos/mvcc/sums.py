@@ -72,6 +72,9 @@ class StateSum(NamedTuple):
         state = _STATE.pack(*numbers, live & _MASK, rest & _MASK)
         return cls(xxh3_64_intdigest(state), None if past is None else past & _MASK)
 
+    def __str__(self) -> str:
+        return f"{self.state:016x}" + ("" if self.past is None else f" past {self.past:016x}")
+
     def agrees(self, other: StateSum) -> bool:
         """Whether nothing speaks against both being of the same state."""
         if self.state != other.state:

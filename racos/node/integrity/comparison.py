@@ -250,7 +250,7 @@ class Comparison:
         self._inquiry = None
         if len(majorities) > 1:
             return  # some cannot tell old versions apart just now: the next word begins anew
-        told = ", ".join([f"lane {lane}: {its.state:016x}" for lane, its in sorted(said.items())])
+        told = ", ".join([f"lane {lane}: {its}" for lane, its in sorted(said.items())])
         text = f"states differ below position {inquiry.position}: {told}"
         if not majorities:
             if not self.undecided:
