@@ -7,6 +7,8 @@ const ANSWER_MS = 4000;
 const PAGE_KEYS = 100;
 const HISTORY_MAX = 20;
 const TEXT_BYTES = 64 * 1024; // of a value, shown
+const HEX_BYTES = 4096; // of one that is no text
+const EARLIER_BYTES = 200; // of a value in the history
 const POINTS = 120; // of the chart
 const WRITES = ["Put", "DeleteRange", "Txn"];
 const MIB = 2 ** 20;
@@ -42,18 +44,19 @@ async function call(path, request = {}, base = "") {
   return body;
 }
 
-const encode = (bytes) => btoa(String.fromCharCode(...bytes));
+const encode = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 const decode = (text) => Uint8Array.from(atob(text ?? ""), (char) => char.charCodeAt(0));
 const utf8 = (text) => new TextEncoder().encode(text);
 
-function shown(bytes) {
-  const some = bytes.subarray(0, TEXT_BYTES);
-  const rest = bytes.length > some.length ? `\n… ${bytes.length - some.length} more bytes` : "";
+function shown(bytes, most = TEXT_BYTES) {
+  const rest = (count) => (bytes.length > count ? `\n… ${bytes.length - count} more bytes` : "");
   try {
-    const cut = rest !== ""; // perhaps in the middle of a character
-    return new TextDecoder("utf-8", { fatal: true }).decode(some, { stream: cut }) + rest;
+    const stream = bytes.length > most; // it is cut, perhaps in the middle of a character
+    const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+    return decoder.decode(bytes.subarray(0, most), { stream }) + rest(most);
   } catch {
-    return [...some.subarray(0, 4096)].map((b) => b.toString(16).padStart(2, "0")).join(" ") + rest;
+    const some = bytes.subarray(0, Math.min(most, HEX_BYTES));
+    return [...some].map((b) => b.toString(16).padStart(2, "0")).join(" ") + rest(some.length);
   }
 }
 
@@ -193,12 +196,17 @@ function prefixEnd(bytes) {
   return end;
 }
 
-let next = null; // where the next page begins
+// Answers come in any order: those to an earlier question than these are dropped.
+let listing = null; // the page that is asked for next, or now: { from, end }
+let entry = null; // the key that is open: { key }
 
-async function list(prefix, from = prefix.length ? prefix : new Uint8Array(1)) {
+async function list() {
+  const asked = listing;
   const answer = await call("kv/range", {
-    key: encode(from), range_end: encode(prefixEnd(prefix)), limit: PAGE_KEYS, keys_only: true,
+    key: encode(asked.from), range_end: encode(asked.end), limit: PAGE_KEYS, keys_only: true,
   });
+  if (asked !== listing) return;
+  if (!$("#count").textContent) $("#count").textContent = `${answer.count ?? 0} keys`;
   const kvs = answer.kvs ?? [];
   for (const kv of kvs) {
     const row = element("tr"), name = element("td"), open = element("button", shown(decode(kv.key)));
@@ -211,14 +219,15 @@ async function list(prefix, from = prefix.length ? prefix : new Uint8Array(1)) {
     row.append(name, element("td", kv.mod_revision, "n"), element("td", kv.version, "n"));
     $("#keys tbody").append(row);
   }
-  next = answer.more ? Uint8Array.from([...decode(kvs.at(-1).key), 0]) : null;
-  $("#more").hidden = !next;
-  return Number(answer.count ?? 0);
+  listing = answer.more ? { from: [...decode(kvs.at(-1).key), 0], end: asked.end } : null;
+  $("#more").hidden = !listing;
 }
 
 async function show(key) {
   keepPlace({ key: hex(decode(key)) });
+  const asked = (entry = { key });
   const { kvs: [kv] = [] } = await call("kv/range", { key });
+  if (asked !== entry) return;
   $("#entry").hidden = false;
   $("#entry h3").textContent = shown(decode(key));
   const facts = kv
@@ -234,7 +243,7 @@ async function show(key) {
   place = null;
   if (!kv) return;
   await openPlaces(key, kv.mod_revision);
-  await showHistory(key, kv);
+  await showHistory(asked, kv);
 }
 
 // Where a version lies, as this page's own member knows it: of itself from its log, of the others by
@@ -280,8 +289,10 @@ function openPlaces(key, revision) {
   return showPlaces();
 }
 
-async function showHistory(key, newest) {
+async function showHistory(asked, newest) {
+  const { key } = asked;
   const add = (text, revision) => {
+    if (asked !== entry) return;
     const item = element("li", text);
     if (revision) {
       const where = element("button", "where?");
@@ -299,7 +310,7 @@ async function showHistory(key, newest) {
       if (!/compacted/.test(error.message)) throw error;
       return add("older ones are compacted");
     }
-    add(`${kv.mod_revision}: ${shown(decode(kv.value).subarray(0, 200))}`, kv.mod_revision);
+    add(`${kv.mod_revision}: ${shown(decode(kv.value), EARLIER_BYTES)}`, kv.mod_revision);
   }
   if (!$("#entry ol").children.length) add("this is the first version");
 }
@@ -319,7 +330,7 @@ function keepPlace(change) {
 
 async function guarded(work, place = "#trouble") {
   try {
-    $("#trouble").textContent = "";
+    if (place === "#trouble") $(place).textContent = "";
     await work();
   } catch (error) {
     // 16: the token is over. 3 and 7: nobody has said who he is, or may not do this.
@@ -336,14 +347,14 @@ async function guarded(work, place = "#trouble") {
 $("#search").addEventListener("submit", (event) => {
   event.preventDefault();
   $("#keys tbody").replaceChildren();
-  guarded(async () => {
-    const prefix = $("#search").elements.prefix.value;
-    keepPlace({ prefix });
-    const count = await list(utf8(prefix));
-    $("#count").textContent = `${count} keys`;
-  });
+  $("#count").textContent = "";
+  $("#more").hidden = true;
+  const prefix = $("#search").elements.prefix.value, bytes = utf8(prefix);
+  keepPlace({ prefix });
+  listing = { from: bytes.length ? bytes : [0], end: prefixEnd(bytes) };
+  guarded(list);
 });
-$("#more").addEventListener("click", () => guarded(() => list(utf8($("#search").elements.prefix.value), next)));
+$("#more").addEventListener("click", () => guarded(list));
 $("#login").addEventListener("submit", async (event) => {
   event.preventDefault();
   const { name, password } = $("#login").elements;

@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import json
 import re
-import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -16,10 +15,10 @@ from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
 from tests.compat.endpoints import channel
+from tests.e2e.browser import BROWSER, DRIVER, FLAGS, browsing
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
-BROWSER = shutil.which("chromium") or shutil.which("google-chrome")
 FUTURE = "etcdserver: mvcc: required revision is a future revision"
 PAGE_MS = 8000  # of the page's own time, which passes as fast as it can
 
@@ -94,7 +93,7 @@ def test_a_browser_shows_members_and_keys_as_text(cluster: LocalCluster, tmp_pat
     place = f"#prefix=/console/&key={key.encode().hex()}"
     done = subprocess.run(
         [
-            str(BROWSER), "--headless=new", "--no-sandbox", "--disable-gpu", "--dump-dom",
+            str(BROWSER), *FLAGS, "--dump-dom",
             f"--user-data-dir={tmp_path}", f"--virtual-time-budget={PAGE_MS}",
             f"http://{cluster.endpoints()[0]}/console/{place}",
         ],
@@ -110,3 +109,60 @@ def test_a_browser_shows_members_and_keys_as_text(cluster: LocalCluster, tmp_pat
     assert "any 2 rebuild it. 3 are known to be on disk." in page
     assert page.count("on disk, by its own word") == 2
     assert "<title>Racos</title>" in page
+
+
+@pytest.fixture(scope="module")
+def page():
+    if BROWSER is None or DRIVER is None:
+        pytest.skip("no browser, or no chromedriver, is installed")
+    with browsing() as page:
+        yield page
+
+
+def opened(page, cluster, prefix, puts):
+    """The list of these keys."""
+    with channel(cluster.endpoints()[0]) as member:
+        for key, value in puts:
+            rpc_pb2_grpc.KVStub(member).Put(pb.PutRequest(key=prefix.encode() + key, value=value))
+    page.open(f"http://{cluster.endpoints()[0]}/console/#prefix={prefix}")
+    page.until("$('#count').textContent")
+
+
+def two_refreshes(page):
+    points = "$('#chart-reads').points.length"
+    page.until(f"{points} > {page.run(f'return {points}') + 1}")
+
+
+def test_more_keys_are_of_the_prefix_that_is_shown_and_come_once(cluster, page):
+    opened(page, cluster, "/more/", [(b"%03d" % number, b"") for number in range(101)])
+    page.run("$('[name=prefix]').value = '/'; $('#more').click(); $('#more').click()")
+    two_refreshes(page)
+    assert page.texts("#keys button") == [f"/more/{number:03}" for number in range(101)]
+
+
+def test_only_what_was_asked_for_last_is_shown(cluster, page):
+    puts = [(key, key + b"%d" % number) for key in (b"a", b"b") for number in range(3)]
+    opened(page, cluster, "/last/", puts)
+    page.run("$('#search').requestSubmit(); $('#search').requestSubmit()")
+    page.until("$('#keys button')")
+    page.run("$$('#keys button').forEach((each) => each.click())")
+    two_refreshes(page)
+    assert page.texts("#keys button") == ["/last/a", "/last/b"]
+    assert page.texts("#entry pre") == ["b2"]
+    assert [text.split()[1] for text in page.texts("#entry li")] == ["b1", "b0"]
+
+
+def test_a_value_that_is_cut_says_by_how_much_and_text_stays_text(cluster, page):
+    opened(page, cluster, "/cut/", [(b"k", "€".encode() * 100), (b"k", b"\xff" * 5000)])
+    page.run("$('#keys button').click()")
+    assert page.until("$('#entry li')?.textContent").split()[1] == "€" * 66
+    assert page.texts("#entry pre") == [" ".join(["ff"] * 4096) + "\n… 904 more bytes"]
+
+
+def test_a_refusal_stays_until_something_else_is_asked(cluster, page):
+    opened(page, cluster, "/refused/", [])
+    page.open(f"http://{cluster.endpoints()[0]}/console/#key=f")  # less than a byte
+    two_refreshes(page)
+    assert page.texts("#trouble") == ["etcdserver: key is not provided"]
+    page.run("$('#search').requestSubmit()")
+    assert page.texts("#trouble") == [""]
