@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from base64 import b64decode
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
@@ -18,6 +19,14 @@ COST_MIN, COST_MAX = 4, 31
 BYTES_MAX = 72  # bcrypt looks at no more
 THREADS = 2
 WAITING_MAX = 256  # a second is worth about ten
+
+
+def read_hash(text: str) -> bytes | None:
+    """One that a caller has made; None if it is no base64. As in etcd, lines may be broken."""
+    try:
+        return b64decode(text.replace("\r", "").replace("\n", ""), validate=True)
+    except ValueError:
+        return None
 
 
 def _fits(data: bytes, hashed: bytes) -> bool:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from base64 import b64decode
-
 import bcrypt
 
-from etcdshim.accounts.passwords import BYTES_MAX
+from etcdshim.accounts.passwords import BYTES_MAX, read_hash
+from etcdshim.api.checks import has_keys
 from etcdshim.pb import raft_pb2 as raft
 from racos.mvcc.auth.commands import (
     AuthCommand,
@@ -34,10 +33,12 @@ def account_change(request: raft.InternalRaftRequest) -> AuthCommand | None:
         user = request.auth_user_add
         if user.options.no_password:
             return UserAdd(user.name, b"", True)
-        return UserAdd(user.name, _hash(user.password, user.hashedPassword))
+        hashed = _hash(user.password, user.hashedPassword)
+        return None if hashed is None else UserAdd(user.name, hashed)
     if request.HasField("auth_user_change_password"):
         change = request.auth_user_change_password
-        return UserPassword(change.name, _hash(change.password, change.hashedPassword))
+        hashed = _hash(change.password, change.hashedPassword)
+        return None if hashed is None else UserPassword(change.name, hashed)
     if request.HasField("auth_user_delete"):
         return UserDelete(request.auth_user_delete.name)
     if request.HasField("auth_user_grant_role"):
@@ -57,6 +58,8 @@ def _role_change(request: raft.InternalRaftRequest) -> AuthCommand | None:
         permission = grant.perm
         if permission.permType not in _KINDS:
             return None  # it permits nothing
+        if not has_keys(permission.key, permission.range_end):
+            return None  # all but early versions have refused it
         return RoleGrant(grant.name, permission.permType, permission.key, permission.range_end)
     if request.HasField("auth_role_revoke_permission"):
         revoked = request.auth_role_revoke_permission
@@ -64,8 +67,9 @@ def _role_change(request: raft.InternalRaftRequest) -> AuthCommand | None:
     return None
 
 
-def _hash(password: str, hashed: str) -> bytes:
-    """Before 3.5, the log had the password, and etcd hashed it when it was applied."""
+def _hash(password: str, hashed: str) -> bytes | None:
+    """None if etcd has refused it. Before 3.5, the log had the password, and etcd hashed it when it
+    was applied."""
     if password and not hashed:
         return bcrypt.hashpw(password.encode()[:BYTES_MAX], bcrypt.gensalt())
-    return b64decode(hashed)
+    return read_hash(hashed)

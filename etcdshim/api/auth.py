@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import logging
-from base64 import b64decode
 from collections.abc import Callable
 
 from etcdshim.accounts.access import Access
-from etcdshim.accounts.passwords import Passwords
+from etcdshim.accounts.passwords import Passwords, read_hash
 from etcdshim.accounts.tokens import Tokens
+from etcdshim.api.checks import has_keys
 from etcdshim.api.header import Headers, check_call
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate, without_accounts
@@ -41,11 +41,6 @@ log = logging.getLogger(__name__)
 _EVERYTHING = Permission(PermissionKind.READWRITE, b"", b"\0")  # what the role root may
 _KINDS = frozenset(map(int, PermissionKind))
 _NAME_TOLD_MAX = 200  # characters in the log
-
-
-def _has_keys(key: bytes, range_end: bytes) -> bool:
-    """Whether a permission for this range would be one for any key."""
-    return bool(key) and (range_end in (b"", b"\0") or key < range_end)
 
 
 def _refused(user: str) -> GrpcError:
@@ -141,13 +136,12 @@ class AuthService:
         at all."""
         if request.password:
             return await self._passwords.hash(request.password)
-        try:
-            return b64decode(request.hashedPassword, validate=True)
-        except ValueError:
-            user = (await self._latest()).users.get(request.name)
-            if user is not None and not user.no_password:
-                raise Refusal.NO_PASSWORD_USER.error() from None  # as etcd puts it
-            return b""  # which is not kept
+        if (hashed := read_hash(request.hashedPassword)) is not None:
+            return hashed
+        user = (await self._latest()).users.get(request.name)
+        if user is not None and not user.no_password:
+            raise Refusal.NO_PASSWORD_USER.error()  # as etcd puts it
+        return b""  # which is not kept
 
     async def user_delete(
         self, request: pb.AuthUserDeleteRequest, call: Call
@@ -201,7 +195,7 @@ class AuthService:
         granted = request.perm
         if not request.HasField("perm"):
             raise Refusal.PERMISSION_NOT_GIVEN.error()
-        if not _has_keys(granted.key, granted.range_end):
+        if not has_keys(granted.key, granted.range_end):
             raise Refusal.INVALID_AUTH_MANAGEMENT.error()
         if granted.permType not in _KINDS:
             raise Refusal.PERMISSION_NOT_GIVEN.error()

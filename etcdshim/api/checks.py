@@ -48,6 +48,11 @@ def check_delete(request: pb.DeleteRangeRequest) -> None:
         raise Refusal.KEY_NOT_PROVIDED.error()
 
 
+def has_keys(key: bytes, range_end: bytes) -> bool:
+    """Whether a permission for this range would be one for any key."""
+    return bool(key) and (range_end in (b"", b"\0") or key < range_end)
+
+
 def check_txn(request: pb.TxnRequest, max_ops: int) -> None:
     """Both branches at every depth: sizes, keys, flags, then doubly written keys."""
     _check_txn_shape(request, max_ops)

@@ -28,6 +28,7 @@ from racos.mvcc.command import (
 __all__ = ["read"]
 
 _TTL_MIN = Limits().lease_ttl_min  # etcd raises lower ones as it applies them
+_TTL_MAX = Limits().lease_ttl_max  # and refuses higher ones only then
 # Id and method: members tell their names in this way, too.
 _V2_REQUEST = re.compile(rb"\x08[\x80-\xff]*[\x00-\x7f]\x12")
 _ALARMS = (pb.NOSPACE, pb.CORRUPT)
@@ -36,7 +37,7 @@ _ALARMS = (pb.NOSPACE, pb.CORRUPT)
 def read(entries: Iterable[bytes]) -> Requests:
     """What the requests in a log come to, in order. DecodeError if one is none.
 
-    What etcd refused when it applied it, the store refuses, too.
+    What etcd refused when it applied it is left out, or the store refuses it, too.
     """
     commands: list[Command] = []
     for data in filter(None, entries):  # a new leader begins with an empty one
@@ -73,7 +74,7 @@ def _unsigned(request: raft.InternalRaftRequest) -> Plain | None:
         return Compact(request.compaction.revision, request.compaction.physical)
     if request.HasField("lease_grant"):
         grant = request.lease_grant
-        return LeaseGrant(grant.ID, max(grant.TTL, _TTL_MIN))
+        return LeaseGrant(grant.ID, max(grant.TTL, _TTL_MIN)) if grant.TTL <= _TTL_MAX else None
     if request.HasField("lease_revoke"):
         return LeaseRevoke(request.lease_revoke.ID)
     if request.HasField("alarm"):

@@ -211,6 +211,24 @@ def test_users_and_what_they_were_refused(tmp_path: Path) -> None:
     assert store.range(Range(b"new")).kvs[0].lease == 7
 
 
+def test_what_etcd_refuses_only_when_it_applies_it_changes_nothing(tmp_path: Path) -> None:
+    grant, change = rpc_pb2.AuthRoleGrantPermissionRequest, rpc_pb2.AuthUserChangePasswordRequest
+    asked = [
+        {"lease_grant": rpc_pb2.LeaseGrantRequest(ID=7, TTL=9_000_000_001)},
+        {"lease_grant": rpc_pb2.LeaseGrantRequest(ID=7, TTL=9_000_000_000)},
+        {"auth_user_add": rpc_pb2.AuthUserAddRequest(name="ann", hashedPassword="eA==")},
+        {"auth_user_change_password": change(name="ann", hashedPassword="a")},
+        {"auth_user_change_password": change(name="ann", hashedPassword="e Q==")},
+        {"auth_role_add": rpc_pb2.AuthRoleAddRequest(name="r")},
+        {"auth_role_grant_permission": grant(name="r")},
+        {"auth_role_grant_permission": grant(name="r", perm={"range_end": b"\0"})},
+    ]
+    _, store = taken(tmp_path, [request(index, **each) for index, each in enumerate(asked, 2)])
+    assert [lease.ttl for lease in store.leases if lease.id == 7] == [9_000_000_000]
+    assert store.accounts.users["ann"].password == b"x"
+    assert not store.accounts.roles["r"]
+
+
 def test_what_is_left_out_is_named(tmp_path: Path) -> None:
     told, _ = taken(
         tmp_path,

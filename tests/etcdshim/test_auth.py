@@ -411,6 +411,9 @@ async def test_a_new_password_may_come_as_its_hash(server: Guarded) -> None:
     request = pb.AuthUserChangePasswordRequest(name="ann", hashedPassword=hashed)
     await server.ask("Auth/UserChangePassword", request, token=token)
     await server.log_in("ann", "new")
+    request.hashedPassword = f"{hashed[:76]}\r\n{hashed[76:]}\n"  # as `base64` breaks lines
+    await server.ask("Auth/UserChangePassword", request, token=token)
+    await server.log_in("ann", "new")
 
     request.hashedPassword = b64encode(b"no hash").decode()
     await server.ask("Auth/UserChangePassword", request, token=token)
