@@ -12,6 +12,8 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from racos.whole_file import PRIVATE, whole_file
+
 STATE_FILE = "cluster.json"
 NODES_MAX = 9
 _FORMAT = 1
@@ -186,12 +188,8 @@ def save(directory: Path, spec: ClusterSpec, pids: dict[str, Pid]) -> None:
         "flags": list(spec.flags),
         "nodes": nodes,
     }
-    path = directory / STATE_FILE
-    new = path.with_suffix(".new")
-    with open(new, "w", opener=_private) as file:
-        json.dump(record, file, indent=1)
-        file.write("\n")
-    new.replace(path)
+    with whole_file(directory / STATE_FILE, PRIVATE) as file:  # the token keys the common coin
+        file.write(json.dumps(record, indent=1).encode() + b"\n")
 
 
 def load(directory: Path) -> tuple[ClusterSpec, dict[str, Pid]]:
@@ -234,10 +232,6 @@ def boot_id() -> str:
 
 def _pid_record(pid: Pid | None) -> dict[str, object] | None:
     return None if pid is None else asdict(pid)
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)  # the token keys the common coin
 
 
 def _ephemeral_start() -> int:
