@@ -6,9 +6,9 @@ whatever a crash leaves tells what to do: with no `index`, the second rename is 
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
+from racos.storage.disk import OsDisk
 from racos.storage.index import MEMTABLE_BYTES, Index, erase
 
 __all__ = ["INDEX_FOLDER", "IndexPlace"]
@@ -62,8 +62,4 @@ class IndexPlace:
         erase(self._old)
 
     def _sync(self) -> None:
-        fd = os.open(self._data_dir, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            os.fsync(fd)
-        finally:
-            os.close(fd)
+        OsDisk(self._data_dir).sync_directory()
