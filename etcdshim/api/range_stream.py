@@ -69,9 +69,8 @@ class RangeStreamService:
             await stream.send(_RESPONSE_TAG + varint(len(body)) + body)
             if is_last:
                 return
-            wanted = wanted._replace(
-                key=part.kvs[-1].key + b"\0", revision=wanted.revision or begun.revision
-            )
+            revision = wanted.revision if wanted.revision > 0 else begun.revision
+            wanted = wanted._replace(key=part.kvs[-1].key + b"\0", revision=revision)
             keys = _next_size(keys, len(body))
             await long_work.others_first()
 

@@ -37,7 +37,8 @@ class Reader:
     async def range(self, request: pb.RangeRequest, seconds: float) -> Found:
         """Raises Unavailable, Refused or Compacted."""
         answer = await self.ask("Range", request, seconds)
-        return Found(request.revision or answer.header.revision, tuple(map(_found, answer.kvs)))
+        revision = request.revision if request.revision > 0 else answer.header.revision
+        return Found(revision, tuple(map(_found, answer.kvs)))
 
     async def one(
         self, key: bytes, seconds: float, revision: int = 0

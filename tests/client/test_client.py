@@ -66,6 +66,11 @@ class TestWrites:
         found = await client.list("t/")
         assert [(kv.key, kv.revision) for kv in found.items] == [(b"t/b", done.revision)]
 
+    async def test_a_list_of_now_names_its_revision(self, client: Client) -> None:
+        done = await client.put("t/a", "1")
+        for now in (0, -1):
+            assert (await client.list("t/", revision=now)).revision >= done.revision
+
     async def test_a_refusal_has_the_text_of_etcd(self, client: Client) -> None:
         with pytest.raises(Refused) as caught:
             await client.put("t/a", "", lease=12345)

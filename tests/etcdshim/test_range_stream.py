@@ -82,10 +82,11 @@ async def test_the_first_keys_are_there_at_once_and_no_part_is_large() -> None:
     assert len(parts) < 30
 
 
-async def test_a_slow_reader_sees_one_revision_whatever_is_written() -> None:
+@pytest.mark.parametrize("now", [0, -1])
+async def test_a_slow_reader_sees_one_revision_whatever_is_written(now: int) -> None:
     server = await filled(100)
     whole = await server.range(pb.RangeRequest(**ALL))  # type: ignore[arg-type]
-    stream, call = begin(server, pb.RangeRequest(**ALL))  # type: ignore[arg-type]
+    stream, call = begin(server, pb.RangeRequest(**ALL, revision=now))  # type: ignore[arg-type]
     merged = part_of(await stream.answers.get())
     stream.reading.clear()
     for number in range(100):
