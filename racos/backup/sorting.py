@@ -1,6 +1,6 @@
 """Puts a view's versions into revision order, though they come by key.
 
-Only names are kept: the revision, how long the entry will be, and the key, packed, so about 26
+Only names are kept: the revision, how long the entry will be, and the key, packed, so about 30
 bytes and the key for each version; the versions themselves are looked up when their turn comes.
 """
 
