@@ -48,7 +48,7 @@ from racos.node.settings.config import NodeConfig, parse
 from racos.node.settings.identity import identify
 from racos.pb import backup_pb2 as pb
 from racos.storage.disk import OsDisk
-from racos.storage.identity import IdentityError
+from racos.storage.identity import IdentityError, read_identity
 from racos.storage.log import Log
 from tests.backup.files import backup, save, sealed, settle, written
 from tests.node.cluster import Port
@@ -230,6 +230,12 @@ def test_bump_and_mark_go_together(path: Path, bump: int, mark: bool, tmp_path: 
 def test_the_directory_knows_how_its_values_were_coded(path: Path, tmp_path: Path) -> None:
     restored(path, replace(config_of("n1", tmp_path / "d"), data_fragments=1))
     assert parse([f"--data-dir={tmp_path / 'd'}"], {}).k == 1
+
+
+def test_a_lone_member_has_no_origin(path: Path, tmp_path: Path) -> None:
+    """So earlier versions still open its directory."""
+    restored(path, config_of("n1", tmp_path / "d", ["n1"]))
+    assert read_identity(tmp_path / "d").origin == 0
 
 
 def test_a_directory_in_use_is_left_alone(path: Path, tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ import pytest
 from racos.backup.contents import GHOST, encode_version, encoded_size, revision_key
 from racos.backup.reader import Database
 from racos.backup.snapshot import Snapshot
+from racos.backup.sorting import Named, Sorting
 from racos.backup.source import Source
 from racos.errors import Corrupt, RequestTimedOut
 from racos.mvcc.command import (
@@ -152,3 +153,11 @@ def test_the_size_of_an_entry_is_known_without_making_it(number: int) -> None:
     for version in (0, revision):
         kv = KeyValue(b"k" + value, revision, revision, version, value, number)
         assert encoded_size(kv) == len(encode_version(kv, value))
+
+
+def test_names_may_be_added_one_by_one() -> None:
+    sorting, names = Sorting(), [Named(3, b"a", 9, True), Named(2, b"b", 9, False)]
+    for name in names:
+        sorting.add(name)
+    sorting.finish()
+    assert list(sorting.in_order(Store().view())) == [(0, names[1]), (0, names[0])]

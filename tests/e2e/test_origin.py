@@ -36,10 +36,10 @@ def logged(cluster, name, text):
         time.sleep(0.05)
 
 
-def restore(cluster, name, file, *flags):
+def restore(cluster, name, file):
     shutil.rmtree(cluster.data_path(name))
     node = cluster.spec.nodes[cluster.names.index(name)]
-    done = racos("restore", str(cluster.directory / file), *member_flags(cluster, node), *flags)
+    done = racos("restore", str(cluster.directory / file), *member_flags(cluster, node))
     assert (done.code, done.err) == (0, "")
 
 

@@ -24,6 +24,7 @@ from tests.timing import assert_time
 
 CLUSTER = 0xC1
 MEMBERS = (0xA1, 0xA2, 0xA3)
+RESTORED = Self(CLUSTER, 1, MEMBERS[:2], origin=lambda _theirs: 7)
 
 
 def free_ports(count: int) -> list[int]:
@@ -232,6 +233,8 @@ async def test_another_cluster_is_refused_and_logged_once(
         (b"HELO\x09" + Self(CLUSTER, 1, MEMBERS[:2]).hello(0)[5:], b"peer protocol 9, not 2"),
         (Self(CLUSTER, 1, MEMBERS[:2], 64).hello(0), b"has a window of 64 rounds, not of 0"),
         (Self(CLUSTER, 1, MEMBERS[:2]).hello(0)[:-1], b"does not speak the peer protocol"),
+        (RESTORED.hello(0), b"began with backup 7, while member a1 began with no backup"),
+        (RESTORED.hello(0)[:-1], b"does not speak the peer protocol"),
         (b"GET /", b"does not speak the peer protocol"),
     ],
 )
@@ -391,11 +394,36 @@ async def test_a_node_that_closes_while_a_peer_arrives_ends_all_the_same() -> No
         await arriving.mesh.close()
 
 
-async def test_a_peer_that_has_moved_tells_where_it_is(cluster: Cluster) -> None:
+async def test_who_takes_an_origin_leaves_those_without_one(cluster: Cluster) -> None:
+    ports = free_ports(3)
+    blank = await cluster.add(Node(0, ports, on_origin=lambda _origin: True))
+    old = await cluster.add(Node(1, ports))
+    await blank.wait_up(1)
+    await old.wait_up(0)
+    restored = await cluster.add(Node(2, ports, origin=7))
+    await restored.wait_up(0)
+    await blank.wait_up(2)
+    await old.wait(lambda: not old.peer(0).up)
+    assert not old.mesh.send(0, b"of another history")
+    assert not blank.mesh.send(1, b"for another history")
+
+
+async def test_who_has_an_origin_takes_no_other(cluster: Cluster) -> None:
+    ports = free_ports(2)
+    for lane in range(2):
+        await cluster.add(Node(lane, ports, origin=7 + lane, on_origin=lambda _origin: True))
+    async with asyncio.timeout(5):
+        while cluster.nodes[1].peer(0).attempts < 4:  # noqa: ASYNC110 - nothing signals an attempt
+            await asyncio.sleep(0.01)
+    assert [node.events for node in cluster.nodes] == [[], []]
+
+
+@pytest.mark.parametrize("origin", [0, 7])
+async def test_a_peer_that_has_moved_tells_where_it_is(cluster: Cluster, origin: int) -> None:
     old, new = free_ports(2), free_ports(1)[0]
     told = []
-    first = await cluster.add(Node(0, old, on_urls=lambda *what: told.append(what)))
-    moved = Node(1, [old[0], new], advertise=[f"http://127.0.0.1:{new}"])
+    first = await cluster.add(Node(0, old, origin=origin, on_urls=lambda *what: told.append(what)))
+    moved = Node(1, [old[0], new], origin=origin, advertise=[f"http://127.0.0.1:{new}"])
     await cluster.add(moved)
     await first.wait_up(1)
     await moved.wait_up(0)

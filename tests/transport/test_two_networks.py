@@ -83,6 +83,7 @@ class Pair:
         *,
         knows_all: bool = False,
         pki: Pki | None = None,
+        origin: int = 0,
     ) -> list[Node]:
         """`knows_all`: the members know all URLs from the beginning."""
         ports = free_ports(2)
@@ -97,7 +98,9 @@ class Pair:
             listen = [f"{scheme}://{host}:{port}" for host in hosts if host != "[::1]"]
             tls = Credentials(pki.settings(f"n{lane}"), "peers") if pki else None
             self.nodes.append(
-                Node(lane, ports, advertise=urls, listen=listen, peers=peers, tls=tls)
+                Node(
+                    lane, ports, advertise=urls, listen=listen, peers=peers, tls=tls, origin=origin
+                )
             )
         for node in self.nodes:
             await node.mesh.start()
@@ -120,6 +123,11 @@ async def until(node: Node, lane: int, networks: int) -> None:
     async with asyncio.timeout(5):
         while node.peer(lane).networks != networks:  # noqa: ASYNC110 - nothing signals it
             await asyncio.sleep(0.005)
+
+
+async def test_members_of_a_restored_cluster_find_the_second_network(pair: Pair) -> None:
+    first, _ = await pair.start(origin=7)
+    await until(first, 1, 2)
 
 
 async def test_each_frame_arrives_once_and_in_order(pair: Pair) -> None:
