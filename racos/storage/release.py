@@ -45,7 +45,9 @@ class Releaser:
             return
         try:
             os.unlink(path)
-            wait = os.fstat(fd).st_size > SLICE_BYTES and self._enter(fd)
+            found = os.fstat(fd)
+            # One that has another name is somebody's copy.
+            wait = found.st_size > SLICE_BYTES and not found.st_nlink and self._enter(fd)
         except OSError:
             os.close(fd)
             raise

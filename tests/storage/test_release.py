@@ -9,6 +9,8 @@ import time
 from itertools import pairwise
 from pathlib import Path
 
+import pytest
+
 from racos.storage.disk import OsDisk
 from racos.storage.release import SLICE_BYTES
 
@@ -68,6 +70,19 @@ def test_any_number_of_files_can_go_at_once(tmp_path: Path) -> None:
     assert sizes_until_released(fd)[-1] <= SLICE_BYTES
     os.close(fd)
     assert len(os.listdir("/proc/self/fd")) == before
+
+
+@pytest.mark.parametrize("link", [os.link, os.symlink])
+def test_a_file_that_has_another_name_keeps_its_content(tmp_path: Path, link) -> None:
+    """As in a copy of the directory that `cp -al` has made."""
+    fd = make(tmp_path / "copy", 3 * SLICE_BYTES)
+    link(tmp_path / "copy", tmp_path / "large")
+    disk = OsDisk(tmp_path)
+    disk.remove("large")
+    sizes_until_released(fd)
+    os.close(fd)
+    assert disk.list() == ["copy"]
+    assert (tmp_path / "copy").stat().st_size == 3 * SLICE_BYTES
 
 
 def test_a_small_file_needs_nobody_to_wait_for(tmp_path: Path) -> None:
