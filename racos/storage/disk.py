@@ -73,7 +73,8 @@ class Disk(Protocol):
 
     def rename(self, old: str, new: str) -> None: ...
 
-    def remove(self, name: str) -> None: ...
+    def remove(self, name: str) -> None:
+        """Whoever has the file open may find its content gone, too."""
 
     def sync_directory(self) -> None: ...
 

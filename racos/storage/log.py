@@ -173,6 +173,10 @@ class Log:
         """Numbers of the segments that are there, ascending."""
         return list(self._headers)
 
+    def has(self, segment: int) -> bool:
+        """Whether that segment is there. A scan of one that was removed finds anything."""
+        return segment in self._headers
+
     @property
     def is_whole(self) -> bool:
         """Whether no segment was ever removed."""

@@ -100,7 +100,9 @@ class MemDisk:
         self._enter(old, new, self._inode(old))
 
     def remove(self, name: str) -> None:
-        self._enter(name, None, self._inode(name))
+        inode = self._inode(name)
+        self._enter(name, None, inode)
+        inode.visible.clear()  # for whoever has it open: see racos.storage.release
 
     def sync_directory(self) -> None:
         self.check_failure()

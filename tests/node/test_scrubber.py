@@ -6,8 +6,9 @@ import random
 
 import pytest
 
-from racos.mvcc.command import Put
+from racos.mvcc.command import Compact, Put
 from racos.node.integrity.scrubber import STEP_BYTES, Scrubbing, ScrubStatistics
+from racos.node.log.catalog import GRACE_SECONDS
 from racos.storage.log import Place, Scan
 from tests.node.cluster import Cluster
 
@@ -170,3 +171,22 @@ def test_segments_that_go_meanwhile_do_no_harm() -> None:
         cluster.start(round_)
         cluster.run(1.0)
     assert damages(cluster) == []
+
+
+def test_a_segment_that_is_removed_while_it_is_read_is_not_damaged() -> None:
+    cluster = filled(Scrubbing(bytes_per_second=0), segment_bytes=2 * STEP_BYTES)
+    driver = cluster.driver(0)
+    for number in range(4):
+        cluster.do(0, Put(b"large", random.Random(number).randbytes(STEP_BYTES)))
+    driver.keeper.scrubber.limits = Scrubbing(bytes_per_second=100)
+    for number in range(KEYS):
+        cluster.do(0, Put(b"k%d" % number, b""))
+    cluster.do(0, Compact(driver.store.revision))
+    cluster.run(GRACE_SECONDS + 60.0, lambda: 1 not in driver.log.segments)
+    cluster.run(0.2)
+    assert f"{1:016x}.log" not in cluster.disks[0].list()
+    assert 0 < figures(cluster, 0).read_bytes < STEP_BYTES
+    driver.keeper.scrubber.limits = QUICK
+    passes(cluster, 0, 1)
+    assert damages(cluster) == []
+    assert figures(cluster, 0).damaged_records == 0

@@ -140,15 +140,21 @@ class Scrubber:
 
     def _pass(self) -> Iterator[int]:
         for number in self._log.segments:
-            if number in self._log.segments and number <= self._log.durable_segment:
+            if number <= self._log.durable_segment:
                 try:
-                    yield from self._segment(number)
+                    yield from self._until_removed(number)
                 except OSError as error:  # the file, or a sector of it, is gone
                     self._damaged += 1
                     why = f"cannot be read: {error.strerror or error}"
                     self._report(f"scrub.damaged {self._log.name(number)}: {why}")
 
-    def _segment(self, number: int) -> Iterator[int]:
+    def _until_removed(self, number: int) -> Iterator[int]:
+        """The file of a removed segment is emptied, which is no damage."""
+        with closing(self._segment(number)) as steps:
+            while self._log.has(number) and (cost := next(steps, None)) is not None:
+                yield cost
+
+    def _segment(self, number: int) -> Generator[int, None, None]:
         with closing(self._log.scan(number, ahead_bytes=STEP_BYTES, may_wait=False)) as scan:
             damaged = self._damaged
             if not (yield from self._read(scan, scan.header_intact)):
