@@ -10,7 +10,7 @@ import pytest
 
 from racos.core.messages import Buffer, PayRecord
 from racos.core.recovery import Recovered
-from racos.mvcc.command import CodedValue, Put, Range
+from racos.mvcc.command import CodedValue, Compact, Put, Range
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.fragments.healer import Healing
 from racos.node.fragments.values import ValueCache
@@ -315,6 +315,13 @@ def test_a_value_that_is_corrupt_everywhere_is_named_once_and_kept_in_sight() ->
     cluster.run(1.0)
     assert len([line for line in cluster.reports if "heal.corrupt" in line]) == 1
     assert surplus(cluster) > 0
+
+    cluster.do(0, Put(b"bad", large(5)))  # as the manual says for its alert
+    write(cluster, 4, 5)
+    cluster.do(0, Compact(driver.store.revision))
+    cluster.run(2.0)
+    assert restarted.healer.statistics().missing == 0
+    assert restarted.healer.statistics().corrupt == ()
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -172,6 +172,7 @@ class Healer:
 
         for position in self._catalog.dead:
             self.holdings.dead(position)
+            self._attempts.pop(position, None)
         self._catalog.dead.clear()
 
     def _load(self) -> None:
@@ -299,7 +300,7 @@ class Healer:
             pruned=self._pruned,
             pruned_bytes=self._pruned_bytes,
             failed=self._failed,
-            corrupt=tuple(sorted(self._corrupt)),
+            corrupt=tuple(sorted(filter(self.holdings.missing.__contains__, self._corrupt))),
         )
 
 
