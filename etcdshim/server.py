@@ -82,6 +82,8 @@ log = logging.getLogger("racos.server")
 HEALTH_SECONDS = 5.0
 READY_SECONDS = 1.0  # after which one that is not ready says so, again and again
 RETRY_SECONDS = 0.2
+MEETING_SECONDS = 1.0  # at most, for connections to the others before clients are let in
+_MEETING_PAUSE_SECONDS = 0.005
 PROTOCOLS = ("h2", "http/1.1")  # under TLS, for clients to choose from
 
 
@@ -337,6 +339,7 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
     # A node that cannot be reached must not begin to take part, which writes to its log.
     await check(urls)
     async with Node(config, identity, lambda error: _die(config, error), disk) as node:
+        await _meet_others(node)
         backend = NodeBackend(node)
         passwords = Passwords(config.bcrypt_cost)
         services = Services(backend, _limits_of(config), make_tokens(backend), passwords)
@@ -380,6 +383,15 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
             stop.set()
     log.info("server.stopped")
     return 0
+
+
+async def _meet_others(node: Node) -> None:
+    """Until then clients that insist on a quorum would be told that there is none. An API server
+    of Kubernetes ends its watches for that, and lists everything again."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(MEETING_SECONDS):
+            while not node.leader():  # noqa: ASYNC110 (the node has no event for it)
+                await asyncio.sleep(_MEETING_PAUSE_SECONDS)
 
 
 def _put_in_front(

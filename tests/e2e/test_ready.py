@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import socket
 import subprocess
+import time
+import urllib.request
 from pathlib import Path
+from urllib.error import URLError
 
 import pytest
 
 from cluster.spec import free_ports, lay_out
+from cluster.supervisor import LocalCluster
 from tests.e2e.serving import CLEAN, PATIENCE, ROOT, command
 from tests.e2e.test_plain_http import ask
 
@@ -49,3 +53,28 @@ def test_ready_is_said_when_a_majority_is_there(tmp_path: Path) -> None:
             for node in nodes:
                 node.kill()
                 node.wait()
+
+
+def test_a_member_that_starts_beside_a_majority_never_says_that_there_is_none() -> None:
+    """An API server of Kubernetes would end its watches, and list everything again."""
+    with LocalCluster(3) as cluster:
+        insists = {"Grpc-Metadata-hasleader": "true"}
+        url = f"http://{cluster.endpoint('n1')}/v3/kv/range"
+        request = urllib.request.Request(url, b'{"key": "YQ=="}', insists)
+        for _ in range(3):
+            cluster.stop("n1")
+            cluster.start("n1")
+            assert first_answer(request) == 200
+
+
+def first_answer(request: urllib.request.Request) -> int:
+    """Asks from the moment at which the port is open."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        try:
+            with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
+                return answer.status
+        except URLError as error:
+            if not isinstance(error.reason, ConnectionError) or time.monotonic() > deadline:
+                raise
+        time.sleep(0.001)
