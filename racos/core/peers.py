@@ -19,6 +19,7 @@ PENALTY_SECONDS_MIN = 0.25
 PENALTY_SECONDS_MAX = 8.0
 BEHIND_WINDOWS = 2  # more than one, as beats tell of a frontier that has moved on since
 LAPS_MAX = 4  # one that always lags must get its lane back all the same
+LOGGED_SECONDS = 0.25  # by then a replica's log has what it applied (racos.core.noting)
 
 
 class _Lap(NamedTuple):
@@ -39,6 +40,8 @@ class Peers:
         "_gaps",
         "_heard",
         "_laps",
+        "_logged",
+        "_logging",
         "_penalty",
         "_reach",
         "_returning",
@@ -72,6 +75,8 @@ class Peers:
         self._absent = 0
         self._absent_at: float | None = None
         self.frontiers = [0] * total  # by their own word; 0: nothing is known
+        self._logged = [0] * total  # of that, what it has had time to log
+        self._logging = [(0, now)] * total  # what comes next there, and when it was said
         self._reach = BEHIND_WINDOWS * rounds_max * total  # positions
         self._behind = 0  # bit set of those further below this replica's frontier than that
         self._returning = 0  # bit set of those that were away, and have not caught up since
@@ -89,6 +94,9 @@ class Peers:
         """Its regular sign of life came: what it says, and how regular these are."""
         self.frontiers[peer] = beat.frontier
         self.wholes[peer] = beat.whole
+        frontier, said_at = self._logging[peer]
+        if now - said_at >= LOGGED_SECONDS:
+            self._logged[peer], self._logging[peer] = frontier, (beat.frontier, now)
         self._silent &= ~(1 << peer)
         self._absent_at = None
         last = self._beat_at[peer]
@@ -216,8 +224,10 @@ class Peers:
 
     @property
     def passed_everywhere(self) -> int:
-        """Below it all others say that they have applied everything; high if there is nobody."""
-        others = [told for peer, told in enumerate(self.frontiers) if peer != self.me]
+        """Below it all others have applied everything, and are likely to know so after a crash:
+        who had forgotten would need the whole state. High if there is nobody."""
+        told = map(min, self.frontiers, self._logged)
+        others = [position for peer, position in enumerate(told) if peer != self.me]
         return min(others, default=1 << 62)
 
     def most_advanced(self) -> int | None:

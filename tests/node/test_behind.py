@@ -97,6 +97,25 @@ def with_one_far_behind(cluster: Cluster) -> int:
     return frontier
 
 
+def test_who_is_away_for_a_moment_takes_no_state() -> None:
+    """A beat tells of more than the log has, and the others must not forget that much."""
+    cluster = Cluster(3, 1, 2)
+    draw = random.Random(1)
+    for _ in range(20):
+        for _ in range(draw.randrange(20, 40)):
+            cluster.submit(0, Put(b"k", b"v"))
+            cluster.run(draw.choice((0.005, 0.01, 0.015)))
+        frontier = cluster.driver(1).frontier
+        cluster.crash(1)
+        cluster.run(0.7)
+        cluster.start(1)
+        cluster.run(3.0, lambda: caught_up(cluster) and cluster.driver(1).proof.proven)
+        assert cluster.installed == []
+    cluster.do(0, Put(b"k", b"v"))
+    cluster.run(2.0)
+    assert cluster.driver(0).catalog.past.floor >= frontier
+
+
 def test_overwriting_and_compaction_keep_the_log_bounded() -> None:
     cluster = forgetful()
     sizes = []
