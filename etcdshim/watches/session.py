@@ -30,6 +30,7 @@ from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import Sweep, read_history
 from etcdshim.watches.hub import Hub, Watcher
+from racos.errors import Unavailable
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
 
@@ -300,7 +301,7 @@ class WatchSession:
         if self.has_room():
             self._room.set()
 
-    async def _catch_up(self) -> None:
+    async def _catch_up(self, *, may_wait: bool = True) -> None:
         """Queue the next piece of history for those behind; who has all of it becomes synced."""
         self._drop_compacted()
         if not self._behind:
@@ -312,7 +313,11 @@ class WatchSession:
         except Compacted:
             return  # meanwhile: next time they are told
         except BackendFailure as failure:
-            raise translate(failure) from failure
+            if not (may_wait and isinstance(failure, Unavailable)):
+                raise translate(failure) from failure
+            await self._wait_for_state()
+            await self._catch_up(may_wait=False)
+            return
         # From here on nothing awaits: see `hub`.
         self._sweep.passed(piece.reached)
         header = self._hub.header_at(target)
@@ -326,6 +331,14 @@ class WatchSession:
             if watcher.position > self._hub.dispatched:
                 del self._behind[watcher]
                 self._hub.add(watcher)
+
+    async def _wait_for_state(self) -> None:
+        """It is not proven after a start, or was just replaced. Go's client would give its watchers
+        up if it were told `no leader`; after a timeout it goes on, elsewhere if it can."""
+        try:
+            await self._backend.barrier()
+        except BackendFailure as failure:
+            raise translate(failure) from failure
 
     def _drop_compacted(self) -> None:
         compacted = self._backend.compact_revision

@@ -20,7 +20,7 @@ from etcdshim.pb import election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, Streaming, Unary
 from etcdshim.rpc.internal_errors import UNHEALTHY
-from racos.errors import RequestTimedOut
+from racos.errors import RequestTimedOut, Unavailable
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.encoding import PAST, after
 from racos.mvcc.store import Store
@@ -171,6 +171,33 @@ async def test_a_member_that_cannot_answer_says_so_in_every_call(
             refused |= {part} if expected in ends else set()
     assert [line.getMessage() for line in caplog.records if line.levelno >= logging.ERROR] == []
     assert refused == {"propose", "barrier", "range", "history", "view", "keep_alive"}
+
+
+class Unproven(MemoryBackend):
+    """Shows nothing before it has caught up with the others."""
+
+    is_proven = False
+
+    def barrier(self):
+        self.is_proven = True
+        return super().barrier()
+
+    def history(self, *arguments):
+        if not self.is_proven:
+            raise Unavailable("etcdserver: no leader")
+        return super().history(*arguments)
+
+
+async def test_a_watch_waits_for_a_state_that_is_not_proven_yet() -> None:
+    """Go's client would not resume after `no leader`."""
+    backend = Unproven()
+    backend.propose(Put(b"w"))
+    routes = Services(backend).routes()
+    async with (
+        running("own", GrpcApp(routes, HttpApp(Member()))) as address,
+        grpc.aio.insecure_channel(address) as channel,
+    ):
+        assert await outcome(channel, WATCH, routes[WATCH]) == SERVED
 
 
 async def test_a_watch_over_a_broken_history_ends_so_that_clients_resume(
