@@ -82,8 +82,7 @@ log = logging.getLogger("racos.server")
 HEALTH_SECONDS = 5.0
 READY_SECONDS = 1.0  # after which one that is not ready says so, again and again
 RETRY_SECONDS = 0.2
-MEETING_SECONDS = 1.0  # at most, for connections to the others before clients are let in
-_MEETING_PAUSE_SECONDS = 0.005
+FINISH_SECONDS = 1.0  # at the end, for calls that are under way
 PROTOCOLS = ("h2", "http/1.1")  # under TLS, for clients to choose from
 
 
@@ -386,12 +385,10 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
 
 
 async def _meet_others(node: Node) -> None:
-    """Until then clients that insist on a quorum would be told that there is none. An API server
-    of Kubernetes ends its watches for that, and lists everything again."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(MEETING_SECONDS):
-            while not node.leader():  # noqa: ASYNC110 (the node has no event for it)
-                await asyncio.sleep(_MEETING_PAUSE_SECONDS)
+    """For a moment, before clients are let in: until then some of them would be told that there is
+    no quorum. An API server of Kubernetes ends its watches for that, and lists everything again."""
+    with suppress(TimeoutError, Unavailable):
+        await _readable(node)
 
 
 def _put_in_front(
@@ -475,7 +472,8 @@ async def _readable(node: Node) -> None:
 
 
 async def _close_on(stop: asyncio.Event, services: Services, node: Node) -> None:
-    """End what waits, so that the listeners have nothing left to wait for."""
+    """End what waits, so that the listeners have nothing left to wait for: streams at once, and
+    calls if they have not got their answer after a moment."""
     await stop.wait()
     services.close()
-    node.stop()
+    asyncio.get_running_loop().call_later(FINISH_SECONDS, node.stop)

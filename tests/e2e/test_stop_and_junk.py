@@ -16,7 +16,8 @@ import grpc
 import pytest
 
 from cluster.spec import free_ports, lay_out
-from cluster.supervisor import LocalCluster
+from cluster.supervisor import LocalCluster, State
+from etcdshim.pb import rpc_pb2 as pb
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client, Watch
 from tests.e2e.serving import CLEAN, ROOT, command, serving
@@ -27,6 +28,9 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 STOP_SECONDS_MAX = 2.0
 PATIENCE = 20.0  # seconds
+PUTS_BEGUN = (
+    'grpc_server_started_total{grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
+)
 
 TLS_HELLO = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + bytes(200)
 HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -43,6 +47,31 @@ def test_an_open_watch_does_not_hold_up_the_end(tmp_path: Path, number: signal.S
             began = time.monotonic()
             assert process.wait(PATIENCE) == 0
             assert_time(time.monotonic() - began, STOP_SECONDS_MAX, "until it had stopped, s")
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_a_write_under_way_is_carried_out_before_the_end_if_it_can_be(has_quorum: bool) -> None:
+    """Or a restart that was planned would leave clients with unknown outcomes."""
+    with LocalCluster(3) as cluster, channel(cluster.endpoint("n1")) as opened:
+        client = Client(opened)
+        client.put(key=b"a", value=b"1")
+        cluster.pause("n2")
+        cluster.pause("n3")
+        request = pb.PutRequest(key=b"a", value=b"2").SerializeToString()
+        put = opened.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=PATIENCE)
+        wait_until(lambda: cluster.figure("n1", PUTS_BEGUN) == 2, "the put at the member")
+        began = time.monotonic()
+        os.kill(cluster.pid("n1"), signal.SIGTERM)
+        wait_until(lambda: cluster.figure("n1", PUTS_BEGUN) is None, "the end of its listening")
+        if has_quorum:
+            cluster.resume("n2")
+        failure = put.exception()
+        wait_until(lambda: cluster.state("n1") is State.GONE, "its end")
+        took = time.monotonic() - began
+        cluster.resume("n2")
+        cluster.resume("n3")
+    assert (failure and failure.details()) == (None if has_quorum else "etcdserver: server stopped")
+    assert_time(took, STOP_SECONDS_MAX, "until it had stopped, s")
 
 
 def test_without_standard_streams_no_file_takes_their_place(tmp_path: Path) -> None:
