@@ -5,12 +5,14 @@ Clients compare the texts letter by letter, so they are never decorated.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Sequence
 from enum import Enum, IntEnum
 
 from etcdshim.backend import Corrupt, TooManyRequests, Unavailable
 from etcdshim.rpc.asgi import GrpcError
 from etcdshim.rpc.internal_errors import UNHEALTHY, report
+from racos.errors import NotForLearner
 from racos.mvcc.auth import errors as auth
 from racos.mvcc.errors import (
     ClusterCorrupt,
@@ -23,6 +25,8 @@ from racos.mvcc.errors import (
     StoreError,
 )
 from racos.mvcc.members import errors as members
+
+_VERSION = re.compile(rb"(\d{1,4})\.(\d{1,4})")
 
 
 class Code(IntEnum):
@@ -140,6 +144,17 @@ class Refusal(Enum):
         return GrpcError(int(code), text)
 
 
+class _WithoutVote(GrpcError):
+    """Go's client asks another member, for writes too, only if the code is the one that its own
+    version of etcd gives: that has changed with 3.6. Other clients go on after UNAVAILABLE."""
+
+    def told_to(self, header: Callable[[bytes], bytes | None], /) -> GrpcError:
+        version = _VERSION.match(header(b"client-api-version") or b"")
+        if version is None or tuple(map(int, version.groups())) < (3, 6):
+            return self
+        return GrpcError(int(Code.FAILED_PRECONDITION), self.message)
+
+
 class InvalidToken(auth.AuthError):
     """What a caller shows to say who it is is worth nothing, or not any more."""
 
@@ -191,7 +206,8 @@ def translate(failure: Exception) -> GrpcError:
     """The answer for a failure of the backend, which is one of `BackendFailure`; the log hears of
     those that are no ordinary ones."""
     if isinstance(failure, Unavailable):
-        return GrpcError(int(Code.UNAVAILABLE), failure.text)
+        kind = _WithoutVote if isinstance(failure, NotForLearner) else GrpcError
+        return kind(int(Code.UNAVAILABLE), failure.text)
     if isinstance(failure, Corrupt) or type(failure) not in _REFUSALS:
         report("backend", failure)
     return _REFUSALS.get(type(failure), Refusal.UNHEALTHY).error()

@@ -320,7 +320,7 @@ def status_of(call: Call, failure: Exception) -> GrpcError:
     if status is None:
         report(f"path={call.path}", failure)
         status = GrpcError(UNAVAILABLE, UNHEALTHY)
-    return status
+    return status.told_to(call.header)
 
 
 def _first_status(failure: Exception) -> GrpcError | None:

@@ -51,6 +51,10 @@ class GrpcError(Exception):
         self.code = code
         self.message = message
 
+    def told_to(self, _header: Callable[[bytes], bytes | None], /) -> GrpcError:
+        """The status for a client whose request has these headers."""
+        return self
+
 
 def frame_head(size: int) -> bytes:
     """What comes before an uncompressed message of this size."""

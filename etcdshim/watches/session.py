@@ -30,7 +30,7 @@ from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import Sweep, read_history
 from etcdshim.watches.hub import Hub, Watcher
-from racos.errors import Unavailable
+from racos.errors import NotForLearner, RequestTimedOut, Unavailable
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
 
@@ -337,6 +337,8 @@ class WatchSession:
         up if it were told `no leader`; after a timeout it goes on, elsewhere if it can."""
         try:
             await self._backend.barrier()
+        except NotForLearner:  # nor would it go on after that
+            raise translate(RequestTimedOut()) from None
         except BackendFailure as failure:
             raise translate(failure) from failure
 

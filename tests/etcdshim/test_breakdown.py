@@ -20,7 +20,7 @@ from etcdshim.pb import election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, Streaming, Unary
 from etcdshim.rpc.internal_errors import UNHEALTHY
-from racos.errors import RequestTimedOut, Unavailable
+from racos.errors import NotForLearner, RequestTimedOut, Unavailable
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.encoding import PAST, after
 from racos.mvcc.store import Store
@@ -173,12 +173,38 @@ async def test_a_member_that_cannot_answer_says_so_in_every_call(
     assert refused == {"propose", "barrier", "range", "history", "view", "keep_alive"}
 
 
+@pytest.mark.parametrize(
+    ("version", "code"),
+    [(None, 14), ("unknown", 14), ("3.5", 14), ("3.6", 9), ("3.10", 9), ("4.0", 9)],
+)
+async def test_a_member_without_a_vote_gives_the_code_after_which_a_client_asks_another(
+    version, code
+) -> None:
+    backend = Breaking()
+    backend.failure = NotForLearner()
+    routes = Services(backend).routes()  # type: ignore[arg-type]
+    metadata = [("client-api-version", version)] if version else []
+    async with (
+        running("own", GrpcApp(routes, HttpApp(Member()))) as address,
+        grpc.aio.insecure_channel(address) as channel,
+    ):
+        backend.part = "propose"
+        delete = channel.unary_unary("/etcdserverpb.KV/DeleteRange")
+        with pytest.raises(grpc.aio.AioRpcError) as caught:
+            await delete(REQUESTS["DeleteRange"].SerializeToString(), metadata=metadata)
+    assert caught.value.code().value[0] == code
+    assert caught.value.details() == "etcdserver: rpc not supported for learner"
+
+
 class Unproven(MemoryBackend):
     """Shows nothing before it has caught up with the others."""
 
     is_proven = False
+    failure = None
 
     def barrier(self):
+        if self.failure is not None:
+            raise self.failure
         self.is_proven = True
         return super().barrier()
 
@@ -188,16 +214,20 @@ class Unproven(MemoryBackend):
         return super().history(*arguments)
 
 
-async def test_a_watch_waits_for_a_state_that_is_not_proven_yet() -> None:
-    """Go's client would not resume after `no leader`."""
+@pytest.mark.parametrize(
+    ("failure", "end"), [(None, SERVED), (NotForLearner(), (14, "etcdserver: request timed out"))]
+)
+async def test_a_watch_waits_for_a_state_that_is_not_proven_yet(failure, end) -> None:
+    """Go's client would not resume after `no leader`, nor after the words of a learner."""
     backend = Unproven()
+    backend.failure = failure
     backend.propose(Put(b"w"))
     routes = Services(backend).routes()
     async with (
         running("own", GrpcApp(routes, HttpApp(Member()))) as address,
         grpc.aio.insecure_channel(address) as channel,
     ):
-        assert await outcome(channel, WATCH, routes[WATCH]) == SERVED
+        assert await outcome(channel, WATCH, routes[WATCH]) == end
 
 
 async def test_a_watch_over_a_broken_history_ends_so_that_clients_resume(
