@@ -6,6 +6,7 @@ from racos.core.messages import Beat
 from racos.core.peers import (
     BEHIND_WINDOWS,
     LAPS_MAX,
+    LOGGED_SECONDS,
     PENALTY_SECONDS_MAX,
     PENALTY_SECONDS_MIN,
     SUSPICION_TIMES_MAX,
@@ -166,3 +167,13 @@ def test_who_is_back_and_always_lags_gets_its_lane_in_the_end() -> None:
     for lap in range(1, LAPS_MAX + 1):
         waited_for = is_waited_for(peers, 2.0 * lap, own=100 * lap + 100, its=100 * lap)
         assert waited_for == (lap == LAPS_MAX)
+
+
+def test_what_a_peer_has_applied_counts_once_it_has_had_time_to_log_it() -> None:
+    peers = Peers(2, 0, suspect_after=1.0, now=0.0)
+    passed = []
+    # After the third beat it crashes, and comes back with less.
+    for frontier, times in ((10, 1), (20, 2), (25, 2.5), (15, 9), (40, 10), (40, 11)):
+        peers.beat(1, Beat(0, frontier), times * LOGGED_SECONDS)
+        passed.append(peers.passed_everywhere)
+    assert passed == [0, 10, 10, 15, 15, 40]

@@ -230,6 +230,18 @@ async def test_a_watch_waits_for_a_state_that_is_not_proven_yet(failure, end) ->
         assert await outcome(channel, WATCH, routes[WATCH]) == end
 
 
+async def test_a_watch_waits_for_the_state_only_once() -> None:
+    backend = Breaking()
+    backend.failure = Unavailable("etcdserver: no leader")
+    routes = Services(backend).routes()  # type: ignore[arg-type]
+    async with (
+        running("own", GrpcApp(routes, HttpApp(Member()))) as address,
+        grpc.aio.insecure_channel(address) as channel,
+    ):
+        backend.part = "history"
+        assert await outcome(channel, WATCH, routes[WATCH]) == (14, "etcdserver: no leader")
+
+
 async def test_a_watch_over_a_broken_history_ends_so_that_clients_resume(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
