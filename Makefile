@@ -18,16 +18,20 @@ RATE ?= 150
 SEED ?= 1
 VENV := .venv
 BIN := $(VENV)/bin
+# Of conda-forge. Tests that need one of these programs are skipped without it.
+PACKAGES := kubernetes-server kubernetes-helm mosquitto
+PROGRAMS := $(VENV)/programs
 
 # Containers often set it. Each of the many servers that tests start would compile all of Racos anew.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help up down test soak coverage lint format bench micro clean
+.PHONY: help up down test programs soak coverage lint format bench micro clean
 
 help:
 	@echo "make up      start $(or $(NODES),3) nodes on this machine and show them at work, or what is in $(DATA)"
 	@echo "make down    stop them; the data stays in $(DATA)"
 	@echo "make test    run all tests"
+	@echo "make programs  install Kubernetes and others, which some tests need, with micromamba"
 	@echo "make soak    $(or $(NODES),3) nodes under load for $(MINUTES) minutes, killed in turn, everything checked"
 	@echo "make coverage  which lines and branches of racos/core the tests of the core take"
 	@echo "make lint    check format, style, types and imports"
@@ -44,6 +48,7 @@ down: $(VENV)/.racos-etcd
 
 # All of them: on every core, and then, two files at a time, those that start servers: more at once
 # would be too slow for what they say about time.
+test: export PATH := $(PATH):$(abspath $(PROGRAMS))/bin:$(abspath $(PROGRAMS))/sbin
 test: $(VENV)/.racos-dev
 ifdef TESTS
 	$(BIN)/python -m pytest $(TESTS)
@@ -51,6 +56,9 @@ else
 	$(BIN)/python -m pytest -m "not process" -n $$(nproc) --dist worksteal; \
 		others=$$?; $(BIN)/python -m pytest -m process -n 2 --dist loadfile && exit $$others
 endif
+
+programs: | $(BIN)/pip
+	micromamba create --yes --quiet --prefix $(abspath $(PROGRAMS)) --channel conda-forge $(PACKAGES)
 
 soak: $(VENV)/.racos-dev
 	$(BIN)/python -m tests.robustness.soak --nodes $(or $(NODES),3) --minutes $(MINUTES) --rate $(RATE) \
