@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import jwt
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from etcdshim.accounts.options import BadTokenOption
 from etcdshim.backend import Backend
@@ -25,6 +27,7 @@ METHODS = (
     *("ES256", "ES384", "ES512", "EdDSA"),
 )
 _HASH = "HS"  # methods that begin so have one secret for signing and checking
+_CERTIFICATE = b"-----BEGIN CERTIFICATE-----"
 # The end is looked at with each use; the other claims say nothing here.
 _OPTIONS: Final[Any] = {
     f"verify_{claim}": False for claim in ("aud", "exp", "iat", "iss", "jti", "sub")
@@ -117,9 +120,17 @@ def _load(method: str, name: str, options: Mapping[str, str]) -> Any:
         return None
     data = Path(options[name]).read_bytes()
     try:
+        if name == "pub-key" and not method.startswith(_HASH) and _CERTIFICATE in data:
+            data = _key_of_certificate(data)
         key = jwt.get_algorithm_by_name(method).prepare_key(data)
     except (jwt.InvalidKeyError, TypeError, ValueError) as error:
         raise BadTokenOption(f"{name}: {options[name]} has no key for {method}: {error}") from None
     if not method.startswith(_HASH) and hasattr(key, "public_key") != (name == "priv-key"):
         raise BadTokenOption(f"{name}: {options[name]} holds the other half of the key")
     return key
+
+
+def _key_of_certificate(data: bytes) -> bytes:
+    """Of the first one, as etcd takes it; nothing else in it counts. Raises ValueError."""
+    key = x509.load_pem_x509_certificate(data).public_key()
+    return key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)

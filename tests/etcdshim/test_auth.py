@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519, rsa
 from google.protobuf.message import Message
 
+from cluster import pki
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.options import BadTokenOption, tokens_of
 from etcdshim.accounts.passwords import Passwords
@@ -603,6 +604,20 @@ async def test_web_tokens_are_of_one_revision(tmp_path: Path) -> None:
     with pytest.raises(GrpcError) as caught:
         await checks_only.make("ann")
     assert caught.value.code == Code.UNKNOWN
+
+
+async def test_the_public_key_may_be_in_a_certificate(tmp_path: Path) -> None:
+    """As in the example of etcd's manual."""
+    _, (cert, key) = pki.make(tmp_path, {}, ["signer"], days=1)
+    backend, method = MemoryBackend(), "jwt,sign-method=ES256"
+    signs = tokens_of(f"{method},priv-key={key},pub-key={cert}", 300, parse_seconds)(backend)
+    checks = tokens_of(f"{method},pub-key={cert}", 300, parse_seconds)(backend)
+    assert checks.caller(await signs.make("ann")) == Caller("ann", backend.gate.accounts.revision)
+    with pytest.raises(BadTokenOption, match="no key for RS256"):
+        tokens_of(f"jwt,sign-method=RS256,pub-key={cert}", 300, parse_seconds)
+    cert.write_bytes(cert.read_bytes()[:200])
+    with pytest.raises(BadTokenOption, match="no key for ES256"):
+        tokens_of(f"{method},pub-key={cert}", 300, parse_seconds)
 
 
 async def test_web_tokens_end(tmp_path: Path) -> None:
