@@ -56,7 +56,7 @@ class EtcdCollector(Collector):
             ),
             "server_is_learner": (
                 "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-                0,
+                not node.driver.votes,
             ),
             "server_proposals_committed_total": (
                 "The total number of consensus proposals committed.",
