@@ -734,7 +734,8 @@ class Node:
         return [
             member.name
             for lane, member in enumerate(self.identity.members)
-            if lane != self.driver.me and not (lane in hellos and hellos[lane].accounts)
+            if member.id not in (0, self.member_id)
+            and not (lane in hellos and hellos[lane].accounts)
         ]
 
     @property

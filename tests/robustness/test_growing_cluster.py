@@ -178,3 +178,20 @@ def test_members_that_know_an_earlier_code_are_let_in() -> None:
         replace(cluster, "n1")
         cluster.wait_ready(PATIENCE)
         assert_healthy(cluster)
+
+
+def test_a_member_without_a_vote_is_a_learner_to_prometheus(one: LocalCluster) -> None:
+    add(one, 1, PATIENCE)
+    assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 1]
+    add(one, 1, PATIENCE)
+    one.wait_ready(PATIENCE)
+    assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 0, 0]
+
+
+def test_the_first_role_can_be_made_while_a_place_is_free() -> None:
+    with LocalCluster(3) as cluster:
+        remove(cluster, "n3", PATIENCE)
+        with channel(cluster.endpoint("n1")) as opened:
+            auth = rpc_pb2_grpc.AuthStub(opened)
+            auth.RoleAdd(pb.AuthRoleAddRequest(name="r"), timeout=PATIENCE)
+            assert auth.RoleList(pb.AuthRoleListRequest(), timeout=PATIENCE).roles == ["r"]
