@@ -215,7 +215,7 @@ class Unproven(MemoryBackend):
 
 
 @pytest.mark.parametrize(
-    ("failure", "end"), [(None, SERVED), (NotForLearner(), (14, "etcdserver: request timed out"))]
+    ("failure", "end"), [(None, SERVED), (NotForLearner, (14, "etcdserver: request timed out"))]
 )
 async def test_a_watch_waits_for_a_state_that_is_not_proven_yet(failure, end) -> None:
     """Go's client would not resume after `no leader`, nor after the words of a learner."""
