@@ -132,6 +132,8 @@ def test_list_then_watch_misses_nothing(clients: list[Client], prefix: bytes) ->
 def test_progress_covers_every_acknowledged_write(clients: list[Client], prefix: bytes) -> None:
     start = clients[0].range(key=prefix, limit=1).header.revision
     with Watch(clients[2], prefix, start + 1) as watch:
+        # As etcd, a member that has not come to the watch's first revision would not answer.
+        create(clients[2], b"/before" + prefix, b"x")
         elsewhere = create(clients[0], b"/elsewhere" + prefix, b"x").header.revision
         # The consistent read of a watch cache: ask until the watch has got as far.
         while True:
