@@ -174,7 +174,7 @@ class Log:
         return list(self._headers)
 
     def has(self, segment: int) -> bool:
-        """Whether that segment is there. A scan of one that was removed finds anything."""
+        """Whether that segment is there. A scan of one that was removed must not go on."""
         return segment in self._headers
 
     @property
