@@ -8,19 +8,21 @@ import secrets
 import shutil
 import ssl
 import subprocess
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from cluster import pki
 from cluster.spec import free_ports
 from cluster.supervisor import Supervisor
+from tests.mqtt.processes import wait_until
 
 API_SERVER = shutil.which("kube-apiserver")
 CONTROLLERS = shutil.which("kube-controller-manager")
 PATIENCE_S = 90.0
+wait = partial(wait_until, patience=PATIENCE_S)
 
 
 class Refused(Exception):
@@ -30,18 +32,16 @@ class Refused(Exception):
 
 
 class ApiServer:
-    """One kube-apiserver that keeps its objects in `store`. Several may share a `home`."""
+    """One kube-apiserver that keeps its objects in `store`. Its files go into `home`."""
 
     def __init__(self, home: Path, store: Supervisor, flags: Sequence[str] = ()) -> None:
         (self.port,) = free_ports(1)
         self.log = home / f"apiserver-{self.port}.log"
         self._home = home
         self._own, self._authority = (pki.paths(home, name) for name in ("api", pki.AUTHORITY))
-        tokens = home / "tokens.csv"
-        if not tokens.exists():
-            pki.make(home, {"api": ["127.0.0.1"]}, [], days=1)
-            tokens.write_text(f"{secrets.token_hex()},admin,1,system:masters\n")
-        self._token = tokens.read_text().partition(",")[0]
+        pki.make(home, {"api": ["127.0.0.1"]}, [], days=1)
+        self._token, tokens = secrets.token_hex(), home / "tokens.csv"
+        tokens.write_text(f"{self._token},admin,1,system:masters\n")
         self._context = ssl.create_default_context(cafile=self._authority.cert)
         self._command = [
             str(API_SERVER),
@@ -64,7 +64,7 @@ class ApiServer:
     @contextmanager
     def running(self) -> Iterator[subprocess.Popen[bytes]]:
         with _running(self._command, self.log) as process:
-            wait(lambda: process.poll() is not None or self.is_ready(), "no API server is ready")
+            wait(lambda: process.poll() is not None or self.is_ready(), "a ready API server")
             assert process.poll() is None, self.log.read_text()[-2000:]
             yield process
 
@@ -113,8 +113,7 @@ class ApiServer:
 
     @contextmanager
     def _answer(self, method: str, path: str, body: Any) -> Iterator[http.client.HTTPResponse]:
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": kind}
+        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
         connection = http.client.HTTPSConnection(
             "127.0.0.1", self.port, timeout=PATIENCE_S, context=self._context
         )
@@ -124,13 +123,6 @@ class ApiServer:
                 if answer.status >= http.HTTPStatus.BAD_REQUEST:
                     raise Refused(answer.status, answer.read().decode())
                 yield answer
-
-
-def wait(what: Callable[[], object], otherwise: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not what():
-        assert time.monotonic() < deadline, otherwise
-        time.sleep(0.2)
 
 
 def _reaching(store: Supervisor) -> list[str]:

@@ -94,7 +94,7 @@ class Writers:
 
     def more(self) -> None:
         wanted = len(self.made) + 5 * WRITERS
-        wait(lambda: len(self.made) >= wanted, "nothing is created")
+        wait(lambda: len(self.made) >= wanted, "more secrets")
 
     def _write(self) -> None:
         while not self._stop.wait(0.02):
@@ -114,9 +114,9 @@ def test_controllers_make_pods_and_empty_a_namespace(api, space) -> None:
             group = GROUPS.get(manifest["kind"], "apis/apps/v1")
             path = space.replace("api/v1", group)
             api.call("POST", f"{path}/{manifest['kind'].lower()}s", manifest)
-        wait(lambda: len(api.call("GET", f"{space}/pods")["items"]) == 3, "there are no 3 pods")
+        wait(lambda: len(api.call("GET", f"{space}/pods")["items"]) == 3, "3 pods")
         api.call("DELETE", space)
-        wait(lambda: is_gone(api, space), "the namespace stays")
+        wait(lambda: is_gone(api, space), "the end of the namespace")
     assert api.call("GET", "/api/v1/persistentvolumeclaims")["items"] == []
 
 
@@ -132,7 +132,7 @@ def test_events_end_with_their_lease(api, space) -> None:
     about = {"namespace": space.rpartition("/")[2]}
     begun = time.monotonic()
     api.call("POST", f"{space}/events", {"metadata": {"name": "e"}, "involvedObject": about})
-    wait(lambda: is_gone(api, f"{space}/events/e"), "the event stays")
+    wait(lambda: is_gone(api, f"{space}/events/e"), "the end of the event")
     assert time.monotonic() - begun > 1
 
 
@@ -185,7 +185,7 @@ def test_no_request_fails_for_a_member_without_a_vote(tmp_path) -> None:
         api = ApiServer(tmp_path, store)
         writers = Writers(api, f"{NAMESPACES}/default/secrets")
         with api.running():
-            wait(lambda: not is_gone(api, f"{NAMESPACES}/default"), "there is no namespace")
+            wait(lambda: not is_gone(api, f"{NAMESPACES}/default"), "the namespace")
             with writers.running():
                 writers.more()
     assert writers.refusals == []
