@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from racos.storage.disk import OsDisk
+from racos.storage.memdisk import MemDisk
 from racos.storage.release import SLICE_BYTES
 
 _PATIENCE_S = 20.0
@@ -83,6 +84,15 @@ def test_a_file_that_has_another_name_keeps_its_content(tmp_path: Path, link) ->
     os.close(fd)
     assert disk.list() == ["copy"]
     assert (tmp_path / "copy").stat().st_size == 3 * SLICE_BYTES
+
+
+def test_the_disk_in_memory_takes_the_content_from_open_files_too() -> None:
+    """Or no simulation would notice who goes on reading a removed file."""
+    disk = MemDisk()
+    file = disk.create("large")
+    file.write_sync([b"some"], 0)
+    disk.remove("large")
+    assert file.read(0, 4) == b""
 
 
 def test_a_small_file_needs_nobody_to_wait_for(tmp_path: Path) -> None:
