@@ -128,6 +128,20 @@ def test_who_stays_alone_may_be_read_if_its_state_was_proven_before():
     assert not driver.proof.proven
 
 
+@pytest.mark.parametrize("differ", [False, True])
+def test_two_of_five_may_be_read_unless_they_differ(differ):
+    cluster = filled(5)
+    cluster.run(1.0)
+    for lane in range(5):
+        cluster.crash(lane)
+    drivers = [cluster.start(0), cluster.start(1)]
+    if differ:
+        spoil_state(cluster, 1)
+    cluster.run(2.5)
+    assert [driver.proof.is_readable(cluster.now) for driver in drivers] == [not differ] * 2
+    assert is_proven(cluster) == [False] * 2
+
+
 def test_a_record_that_changed_at_rest_is_found_and_the_state_replaced():
     cluster = filled()
     cluster.crash(1)

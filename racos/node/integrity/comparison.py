@@ -118,9 +118,9 @@ class Comparison:
         return self.wrong | (1 << self._me if self.right else 0)
 
     @property
-    def heard(self) -> int:
-        """Lanes that have said something about a state like this one's."""
-        return self._agree | self._differ | self.mute
+    def is_disputed(self) -> bool:
+        """Whether anything speaks against this state."""
+        return bool(self._differ or self.right)
 
     # -- what comes --------------------------------------------------------------------------------
 

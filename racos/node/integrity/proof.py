@@ -17,7 +17,7 @@ from racos.node.log.checkpoint import PROVEN
 from racos.node.log.keeper import Keeper
 from racos.node.requests.applier import Applier
 
-ALONE_SECONDS = 2.0  # then a state proven in an earlier life may be read, if nobody can be asked
+ALONE_SECONDS = 2.0  # then a state proven in an earlier life may be read, if too few can be asked
 
 
 class Proof:
@@ -64,12 +64,12 @@ class Proof:
         self.proven = self.comparison.proven  # read for every request
 
     def is_readable(self, now: float) -> bool:
-        """Whether a read that may be out of date can be answered. Without others to ask it can, if
-        this state has grown from a proven one."""
+        """Whether a read that may be out of date can be answered. With too few others to ask it
+        can, if this state has grown from a proven one and none of them objects."""
         if self.proven:
             return True
-        is_alone = now - self._begun_at >= ALONE_SECONDS and not self.comparison.heard
-        return self._was_proven and is_alone and not self.comparison.right
+        has_waited = now - self._begun_at >= ALONE_SECONDS
+        return self._was_proven and has_waited and not self.comparison.is_disputed
 
     def tick(self, now: float, connected: int) -> None:
         """ShelfError if the state is wrong and there are no others to take one from."""
