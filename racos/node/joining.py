@@ -56,10 +56,7 @@ def answer(
             "voters": identity.voters or len(identity.members),
             "generation": identity.generation,
             "origin": f"{identity.origin:x}",
-            "members": [
-                {"id": f"{member.id:x}", "name": member.name, "peer_urls": member.peer_urls}
-                for member in identity.members
-            ],
+            "members": [member.as_json() for member in identity.members],
         }
     ).encode()
 
@@ -135,10 +132,7 @@ async def _ask(url: str, config: NodeConfig, tls: Credentials | None) -> _Told |
 def _read(data: bytes, config: NodeConfig) -> _Told:
     """Raises ValueError, KeyError or TypeError."""
     fields = json.loads(data)
-    members = [
-        stored.Member(int(each["id"], 16), str(each["name"]), tuple(map(str, each["peer_urls"])))
-        for each in fields["members"]
-    ]
+    members = list(map(stored.Member.from_json, fields["members"]))
     place = _position(members, config.initial_advertise_peer_urls)
     if place is None:
         raise ValueError("this member is not in it")

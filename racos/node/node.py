@@ -83,6 +83,7 @@ from racos.node.settings.identity import (
     moved,
     new_member_id,
     remember,
+    serves_at,
 )
 from racos.node.turns import Turns
 from racos.storage.disk import Disk, OsDisk
@@ -579,6 +580,7 @@ class Node:
         self._watch_room(now)
         self._alarm_keeper.tick(now)
         self._tell_name(now)
+        self._keep_client_urls()
 
     def _set_timer(self, *, rests: bool) -> None:
         """For the next tick, which is further away while the node rests."""
@@ -613,6 +615,13 @@ class Node:
 
     def _on_urls(self, lane: int, urls: tuple[str, ...]) -> None:
         self.identity = moved(self.config.data_dir, self.identity, lane, urls)
+
+    def _keep_client_urls(self) -> None:
+        if self._stopped:
+            return  # the directory may be another's by now
+        for lane in self.mesh.up():
+            urls = self.client_urls(lane)
+            self.identity = serves_at(self.config.data_dir, self.identity, lane, urls)
 
     def _on_frame(self, lane: int, header: bytes, blobs: Sequence[Buffer]) -> None:
         if self._stopped:
@@ -834,10 +843,8 @@ class Node:
 
     def client_urls(self, lane: int) -> tuple[str, ...]:
         """A member's client URLs, as far as it has told them."""
-        if lane == self.identity.lane:
-            return self.config.advertise_client_urls
-        hello = self.driver.hellos.get(lane)
-        return hello.client_urls if hello is not None else ()
+        hello = None if lane == self.identity.lane else self.driver.hellos.get(lane)
+        return (hello or self.identity.members[lane]).client_urls
 
     def statistics(self) -> Statistics:
         data = self._data

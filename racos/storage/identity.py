@@ -7,7 +7,7 @@ import json
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from racos.storage.disk import OsDisk
 
@@ -45,6 +45,27 @@ class Member(NamedTuple):
     id: int  # 0: nobody is at this position
     name: str
     peer_urls: tuple[str, ...]
+    client_urls: tuple[str, ...] = ()  # as far as it has told them
+
+    def as_json(self) -> dict[str, object]:
+        fields: dict[str, object] = {
+            "id": f"{self.id:x}",
+            "name": self.name,
+            "peer_urls": self.peer_urls,
+        }
+        if self.client_urls:  # earlier versions pass them over, so they need no version
+            fields["client_urls"] = self.client_urls
+        return fields
+
+    @classmethod
+    def from_json(cls, fields: Any) -> Member:
+        """Raises ValueError, KeyError or TypeError."""
+        return cls(
+            _u64(fields["id"]),
+            str(fields["name"]),
+            tuple(map(str, fields["peer_urls"])),
+            tuple(map(str, fields.get("client_urls", ()))),
+        )
 
 
 class Identity(NamedTuple):
@@ -169,10 +190,7 @@ def _parse(path: Path, data: bytes) -> Identity:
                 f"{path}: format version {version} is newer than {IDENTITY_VERSION}"
             )
         member_id = _u64(fields["member_id"])
-        members = tuple(
-            Member(_u64(each["id"]), str(each["name"]), tuple(map(str, each["peer_urls"])))
-            for each in fields.get("members", ())
-        )
+        members = tuple(map(Member.from_json, fields.get("members", ())))
         if members and member_id not in (member.id for member in members):
             raise ValueError("it is not one of the members")
         return Identity(
@@ -225,10 +243,7 @@ def _write(directory: str | os.PathLike[str], identity: Identity) -> None:
         "name": identity.name,
     }
     if identity.members:
-        fields["members"] = [
-            {"id": f"{member.id:x}", "name": member.name, "peer_urls": member.peer_urls}
-            for member in identity.members
-        ]
+        fields["members"] = [member.as_json() for member in identity.members]
         fields["coin_secret"] = identity.coin_secret.hex()
     if identity.changes:
         fields["changes"] = identity.changes

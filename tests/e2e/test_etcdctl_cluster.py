@@ -10,6 +10,8 @@ import pytest
 
 from cluster.find import find_program
 from cluster.supervisor import LocalCluster
+from racos.storage.identity import read_identity
+from tests.mqtt.processes import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -145,3 +147,23 @@ def test_defragmentation_answers_at_once(cluster: LocalCluster) -> None:
     told = etcdctl(cluster, "defrag")
     expected = [f"Finished defragmenting etcd member[{each}]" for each in cluster.endpoints()]
     assert told.splitlines() == expected
+
+
+def test_a_dead_member_is_known_to_those_that_start_without_it() -> None:
+    """Or `--cluster` would pass it over, and find all well."""
+    with LocalCluster(3) as three:
+        directory = three.data_path("n1")
+        wait_until(
+            lambda: sum(bool(each.client_urls) for each in read_identity(directory).members) == 2,
+            "n1 has heard the others",
+        )
+        for name in three.names:
+            three.stop(name)
+        for name in ("n1", "n2"):
+            three.start(name)
+        three.wait_ready(names=("n1", "n2"))
+        ask = f"--endpoints={three.endpoint('n1')}"
+        told = etcdctl(
+            three, ask, "--command-timeout=1s", "endpoint", "health", "--cluster", code=1
+        )
+        assert f"http://{three.endpoint('n3')} is unhealthy" in told

@@ -82,6 +82,16 @@ async def test_who_was_added_finds_itself_by_its_urls(tmp_path: Path) -> None:
             await join(newcomer_again(config, "--data-fragments=1"))
 
 
+async def test_who_was_added_is_told_where_the_others_serve(tmp_path: Path) -> None:
+    async with running(tmp_path) as cluster:
+        config = newcomer(cluster, tmp_path)
+        await remove_last(cluster)
+        await cluster.nodes[0].propose(MemberAdd(77, config.initial_advertise_peer_urls))
+        told = {each.name: each.client_urls for each in identify(await join(config)).members}
+        for node in cluster.spec.nodes[:2]:
+            assert told[node.name] == (f"http://{node.endpoint}",)
+
+
 async def test_who_was_added_takes_the_code_of_the_others(tmp_path: Path) -> None:
     async with running(tmp_path, "--data-fragments=1") as cluster:
         config = newcomer(cluster, tmp_path)

@@ -22,6 +22,7 @@ from racos.core.engine import LANES
 from racos.mvcc.members.table import Members as Table
 from racos.node.settings.flags import ConfigError
 from racos.storage import identity as stored
+from racos.storage.identity import Member
 
 if TYPE_CHECKING:
     from racos.node.settings.config import NodeConfig
@@ -40,21 +41,13 @@ __all__ = [
     "new_member_id",
     "recall",
     "remember",
+    "serves_at",
     "update",
 ]
 
 log = logging.getLogger(__name__)
 
 Members: TypeAlias = tuple[tuple[str, tuple[str, ...]], ...]  # names and peer URLs
-
-
-class Member(NamedTuple):
-    id: int  # u64; 0: nobody is in this lane
-    name: str
-    peer_urls: tuple[str, ...]
-    client_urls: tuple[
-        str, ...
-    ]  # known from the configuration for this node alone; others tell theirs
 
 
 class Identity(NamedTuple):
@@ -84,7 +77,7 @@ def recall(directory: Path, engine: str) -> stored.Identity | None:
     if kept is None:
         return None
     if not kept.members and cluster_id([kept.member_id], engine) == kept.cluster_id:
-        return kept._replace(members=(stored.Member(kept.member_id, kept.name, ()),))
+        return kept._replace(members=(Member(kept.member_id, kept.name, ()),))
     founders = () if kept.changes else [member.id for member in kept.members]
     is_other = engine != LANES if kept.changes else cluster_id(founders, engine) != kept.cluster_id
     if kept.members and is_other:
@@ -122,9 +115,7 @@ def update(
     return Now(name, tuple(members), tuple(rest))
 
 
-def _called_now(
-    member: stored.Member, flagged: Mapping[str, Iterable[str]], known: set[str]
-) -> str:
+def _called_now(member: Member, flagged: Mapping[str, Iterable[str]], known: set[str]) -> str:
     """The name under which the flags have a member: its own, or a new one at the same address."""
     if member.name in flagged:
         return member.name
@@ -148,12 +139,13 @@ def identify(config: NodeConfig) -> Identity:
         cluster = kept.cluster_id
         secret = kept.coin_secret or coin_secret(cluster, token)
         since = kept.changes, kept.voters, kept.generation, kept.origin
+    told = {} if kept is None else {member.id: member.client_urls for member in kept.members}
     members = [
         Member(
             id=id_,
             name=name,
             peer_urls=tuple(sorted(urls)) if kept is None else urls,
-            client_urls=config.advertise_client_urls if name == config.name else (),
+            client_urls=config.advertise_client_urls if name == config.name else told.get(id_, ()),
         )
         for id_, (name, urls) in zip(ids, config.initial_cluster, strict=True)
     ]
@@ -169,7 +161,9 @@ def identify(config: NodeConfig) -> Identity:
 
 def remember(directory: Path, identity: Identity, data_fragments: int = 0) -> None:
     """Have the data directory say who its member is; see `racos.storage.identity`."""
-    members = [stored.Member(*member[:3]) for member in identity.members]
+    members = list(identity.members)
+    # The flags say these at each start, which then need not write.
+    members[identity.lane] = members[identity.lane]._replace(client_urls=())
     stored.check_or_create(
         directory,
         member_id=identity.member_id,
@@ -190,13 +184,25 @@ def moved(directory: Path, identity: Identity, lane: int, urls: tuple[str, ...])
     if urls == identity.members[lane].peer_urls:
         return identity
     log.info("peer.moved lane=%d urls=%s", lane, ",".join(urls))
+    return _with(directory, identity, lane, identity.members[lane]._replace(peer_urls=urls))
+
+
+def serves_at(directory: Path, identity: Identity, lane: int, urls: tuple[str, ...]) -> Identity:
+    """A member says where clients reach it. That is kept too: clients that ask for all members
+    would not look for one that is dead at the next start."""
+    if urls == identity.members[lane].client_urls:
+        return identity
+    return _with(directory, identity, lane, identity.members[lane]._replace(client_urls=urls))
+
+
+def _with(directory: Path, identity: Identity, lane: int, member: Member) -> Identity:
     members = list(identity.members)
-    members[lane] = members[lane]._replace(peer_urls=urls)
+    members[lane] = member
     identity = identity._replace(members=tuple(members))
     try:
         remember(directory, identity)
-    except OSError as error:
-        log.warning("peer.moved lane=%d cannot be kept: %s", lane, error.strerror or error)
+    except (OSError, stored.IdentityError) as error:
+        log.warning("peer.urls lane=%d cannot be kept: %s", lane, error)
     return identity
 
 
