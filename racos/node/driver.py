@@ -90,7 +90,7 @@ class Driver:
         self.shelf = world.shelf
         self.vow_file = world.vow
         if hello is not None and world.vow is not None:
-            hello = hello._replace(directory=world.vow.written.nonce)
+            hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
         self._hello = hello
         self._member_id = options.member_id
         self._flusher = world.flusher
@@ -567,7 +567,7 @@ class Driver:
         self.proof.comparison.peer_down(peer)
 
     def greeted(self, peer: int, hello: wire.Hello) -> None:
-        """What another driver was told by that peer."""
+        """What that peer has told another driver, or under another number."""
         self.hellos[peer] = hello
         if peer < self.quorum.total:
             self._on_remark(peer, hello)

@@ -15,7 +15,7 @@ import gc
 import logging
 import secrets
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -556,7 +556,7 @@ class Node:
         }
         take_over(new, old, peers)
         self.driver = new
-        self._talk_to_members(before)
+        self._talk_to_members(before, old.hellos)
         for lane in self.mesh.up():
             if not new.guests.linked >> lane & 1:
                 new.on_up(lane)
@@ -653,16 +653,22 @@ class Node:
         if self.driver.is_removed:
             self._leave()
             return
-        self._talk_to_members(old)
+        self._talk_to_members(old, self.driver.hellos)
 
-    def _talk_to_members(self, old: Identity) -> None:
-        """Those whom the identity has now, and no others."""
+    def _talk_to_members(self, old: Identity, hellos: Mapping[int, Hello]) -> None:
+        """Those whom the identity has now, and no others. `hellos` are by the old lanes."""
         remember(self.config.data_dir, self.identity)
         self.mesh.dismiss(self.driver.store.members.members.removed)
         known = {member.id: member for member in old.members}
         now = self.identity.members
         if self.identity.voters and [each.id for each in old.members] != [each.id for each in now]:
+            said = {each.id: hellos.get(lane) for lane, each in enumerate(old.members)}
             self.mesh.arrange(self.identity.lane, [(each.id, each.peer_urls) for each in now])
+            # Who gets another number here does not notice, and does not say again who it is.
+            self.driver.hellos.clear()
+            for lane, member in enumerate(now):
+                if hello := said.get(member.id):
+                    self.driver.greeted(lane, hello)
             old = old._replace(members=tuple([known.get(each.id, each) for each in now]))
         for lane, (before, member) in enumerate(zip(old.members, now, strict=True)):
             if before[:3] != member[:3]:

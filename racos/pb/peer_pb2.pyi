@@ -252,7 +252,7 @@ class FragmentReply(_message.Message):
     def __init__(self, number: _Optional[int] = ..., held: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds")
+    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_URLS_FIELD_NUMBER: _ClassVar[int]
     LISTENS_FIELD_NUMBER: _ClassVar[int]
@@ -264,6 +264,7 @@ class Hello(_message.Message):
     DIRECTORY_FIELD_NUMBER: _ClassVar[int]
     GATHERS_FIELD_NUMBER: _ClassVar[int]
     SHORT_KINDS_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_urls: _containers.RepeatedScalarFieldContainer[str]
     listens: bool
@@ -275,7 +276,8 @@ class Hello(_message.Message):
     directory: int
     gathers: bool
     short_kinds: int
-    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ...) -> None: ...
+    member_id: int
+    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ...) -> None: ...
 
 class Behind(_message.Message):
     __slots__ = ("floor",)

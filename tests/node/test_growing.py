@@ -208,3 +208,13 @@ def test_a_state_between_two_generations_is_compared_with_none() -> None:
         cluster.now += 0.1
         driver.turn()
     assert list(driver.applier.notes) == known
+
+
+def test_what_another_member_has_said_gives_nobody_a_vote() -> None:
+    """Peers and the table are numbered anew one after the other when a learner is removed."""
+    cluster = Growing()
+    first, second = cluster.add(1, wants_vote=False), cluster.add(1, wants_vote=False)
+    driver = cluster.driver(1)
+    assert cluster.run(2.0, lambda: set(driver.planner.ready()) == {first, second})
+    driver.hellos[2] = driver.hellos[1]
+    assert set(driver.planner.ready()) == {first}

@@ -56,7 +56,7 @@ PLAIN: list[NodeMessage] = [
     Noted(1 << 61),
     FragmentRequest(5, 31, 2, 0b101),
     Beat(-1, 22, 21),
-    Hello("n1", ("http://127.0.0.1:2379", "http://[::1]:1")),
+    Hello("n1", ("http://127.0.0.1:2379", "http://[::1]:1"), member_id=2**64 - 1),
 ]
 
 

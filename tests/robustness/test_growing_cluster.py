@@ -6,7 +6,10 @@ import asyncio
 import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 
+import grpc
 import pytest
 
 from cluster.members import add, remove, replace
@@ -14,6 +17,7 @@ from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
 from tests.compat.endpoints import channel
+from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
 from tests.robustness.history import Operation, Outcome
 from tests.robustness.load import PATIENCE, Load, Mix
@@ -195,3 +199,35 @@ def test_the_first_role_can_be_made_while_a_place_is_free() -> None:
             auth = rpc_pb2_grpc.AuthStub(opened)
             auth.RoleAdd(pb.AuthRoleAddRequest(name="r"), timeout=PATIENCE)
             assert auth.RoleList(pb.AuthRoleListRequest(), timeout=PATIENCE).roles == ["r"]
+
+
+def test_learners_stay_who_they_are_when_one_before_them_is_removed(one: LocalCluster) -> None:
+    """They move up by one place. A vote that is given to the directory of another is never used."""
+
+    def has_taken_the_state(name: str) -> bool:
+        return "state.taken" in one.log_path(name).read_text()
+
+    with channel(one.endpoint("n1")) as to:
+        stub, ids = rpc_pb2_grpc.ClusterStub(to), []
+        for _ in range(3):
+            name = one.add()
+            request = pb.MemberAddRequest(peerURLs=[one.peer_url(name)], isLearner=True)
+            ids.append(stub.MemberAdd(request, timeout=PATIENCE).member.ID)
+            one.start(name)
+            wait_until(partial(has_taken_the_state, name), f"{name} has caught up")
+
+        def listed() -> list[tuple[str, list[str]]]:
+            members = stub.MemberList(pb.MemberListRequest(), timeout=PATIENCE).members
+            return [(member.name, list(member.clientURLs)) for member in members]
+
+        def is_promoted(id_: int) -> bool:
+            with suppress(grpc.RpcError):  # it has not caught up yet
+                return bool(stub.MemberPromote(pb.MemberPromoteRequest(ID=id_), timeout=PATIENCE))
+            return False
+
+        remove(one, "n2", PATIENCE)
+        assert listed() == [(name, [f"http://{one.endpoint(name)}"]) for name in one.names]
+        for id_ in ids[1:]:
+            wait_until(partial(is_promoted, id_), "a promotion")
+    one.wait_ready(PATIENCE)
+    assert one.figure("n1", "racos_voters") == 3

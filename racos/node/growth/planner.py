@@ -111,7 +111,9 @@ class Planner:
         for peer in driver.guests.in_step(self._reach):
             hello = driver.hellos.get(peer)
             occupant = everyone[peer] if peer < len(everyone) else None
-            if occupant is not None and hello is not None and hello.grows and hello.directory:
+            if occupant is None or hello is None or hello.member_id not in (0, occupant.id):
+                continue  # peers may be numbered by an older or a newer table
+            if hello.grows and hello.directory:
                 found[occupant.id] = hello.directory
         return found
 

@@ -64,6 +64,7 @@ class Hello(NamedTuple):
     directory: int = 0  # the number of its directory
     gathers: bool = False  # it reads large values as soon as they are written: see whole.py
     short_kinds: int = KINDS  # of statements that it reads; 0 where there were only three
+    member_id: int = 0  # whose directory that is
 
 
 class Behind(NamedTuple):
@@ -267,6 +268,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.grows, frame.hello.directory = hello.grows, hello.directory
     frame.hello.gathers = hello.gathers
     frame.hello.short_kinds = hello.short_kinds
+    frame.hello.member_id = hello.member_id
     frame.hello.SetInParent()
 
 
@@ -509,7 +511,7 @@ def _vow_replies(replies: Sequence[pb.VowReply], _blobs: _Blobs, _total: int) ->
 def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     name, urls = hello.name, tuple(hello.client_urls)
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
-    rest = hello.directory, hello.gathers, hello.short_kinds
+    rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id
     return [Hello(name, urls, hello.listens, *knows, *rest)]
 
 
