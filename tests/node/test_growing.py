@@ -218,3 +218,11 @@ def test_what_another_member_has_said_gives_nobody_a_vote() -> None:
     assert cluster.run(2.0, lambda: set(driver.planner.ready()) == {first, second})
     driver.hellos[2] = driver.hellos[1]
     assert set(driver.planner.ready()) == {first}
+
+
+def test_nothing_is_under_way_when_a_change_has_settled() -> None:
+    """Whoever has asked for it waits for that."""
+    cluster = Growing()
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.reports
+    cluster.run(1.0)
+    assert [cluster.driver(each.id).planner.is_due for each in cluster.alive()] == [False] * 3

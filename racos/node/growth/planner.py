@@ -53,6 +53,7 @@ class Planner:
         members = driver.store.members.members
         is_whole = not (members.followers or members.leaving or members.recoding)
         if is_whole and members.positions.count(None) < 2:
+            self._wanted_since = None
             return
         if driver.succession.end or not driver.proof.proven or not driver.votes:
             return
