@@ -133,7 +133,7 @@ class Driver:
         self.silence = silence_of(self.replica, world.vow, self.healer, self._report)
         self.values.now = self._clock()
         self._apply()
-        self.recoder = Recoder(self, options.healing.bytes_per_second)
+        self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
         self.votes = self.me < self.quorum.total
         if not self.votes:
             self.submit = self.read = _refuse  # type: ignore[assignment,method-assign]

@@ -174,6 +174,17 @@ def test_large_values_are_coded_anew() -> None:
         assert cluster.value(1, key) == value
 
 
+def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:
+    """Each is a batch. One for each tick would take hours for a million."""
+    cluster = Growing()
+    for number in range(300):
+        cluster.do(1, Put(b"k%d" % number, b"x" * 100))
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
+    assert not recoded(cluster)()
+    assert cluster.run(0.2, recoded(cluster))
+    assert sum(cluster.driver(each.id).recoder.recoded for each in cluster.alive()) == 300
+
+
 def test_a_value_has_more_fragments_than_there_are_voters_now() -> None:
     """Those that stay hold the last ones."""
     cluster = Growing(5)

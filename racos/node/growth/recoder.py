@@ -8,6 +8,8 @@ nothing refers to. The live members share the work; where two do the same, the s
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from racos.errors import Corrupt
@@ -26,6 +28,11 @@ AGAIN_SECONDS: Final = 0.5  # after a failure, and between two looks for what ot
 SECONDS_MAX: Final = 10.0  # for one batch; then it is tried again
 ATTEMPTS: Final = 10  # that fail before the operator hears of it
 KEY_BYTES: Final = 100  # of a key in a report
+UNDER_WAY_MAX: Final = 16  # batches
+UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
+# If one takes longer, fewer are begun together: writes of clients take as long meanwhile, and to
+# apply one takes long if its key has many versions.
+SLOW_SECONDS: Final = 0.02
 _AT_ONCE = 100  # batches looked at in one tick
 
 
@@ -36,21 +43,27 @@ class Recoder:
         "_above",
         "_allowance",
         "_attempts",
-        "_busy_until",
+        "_clock",
         "_driver",
         "_last",
+        "_pause_until",
         "_rate",
+        "_under_way",
+        "_width",
         "is_done",
         "recoded",
     )
 
-    def __init__(self, driver: Driver, bytes_per_second: int) -> None:
+    def __init__(self, driver: Driver, bytes_per_second: int, clock: Callable[[], float]) -> None:
+        self._clock = clock
         self._driver = driver
         self._rate = bytes_per_second
         self._allowance = 0.0
         self._last = 0.0
         self._above = -1  # the position looked at last
-        self._busy_until = 0.0
+        self._pause_until = 0.0
+        self._under_way: dict[int, tuple[float, int]] = {}  # by position: since when, bytes
+        self._width = 1  # so many may be under way
         self._attempts: dict[int, int] = {}  # that failed, by position
         self.is_done = not driver.catalog.has_older_codes
         self.recoded = 0  # batches, since the start
@@ -60,13 +73,25 @@ class Recoder:
             return
         self._allowance = min(self._rate, self._allowance + self._rate * (now - self._last))
         self._last = now
+        for position, (since, _) in list(self._under_way.items()):
+            if now - since > SECONDS_MAX:
+                self.ended(position, well=False)
         driver = self._driver
-        if now < self._busy_until or self._allowance <= 0:
+        if not self._has_room(now):
             return
         if not driver.votes or driver.succession.end:
             return
         if driver.proof.proven and not driver.keeper.is_cramped:
             self._go_on(now)
+
+    def _has_room(self, now: float) -> bool:
+        """For one more batch."""
+        return (
+            now >= self._pause_until
+            and self._allowance > 0
+            and len(self._under_way) < self._width
+            and sum([size for _, size in self._under_way.values()]) < UNDER_WAY_BYTES
+        )
 
     def _go_on(self, now: float) -> None:
         driver = self._driver
@@ -74,65 +99,71 @@ class Recoder:
         if not positions:
             self.is_done = self._above < 0
             self._above = -1
-            self._busy_until = now + AGAIN_SECONDS
+            self._pause_until = now + AGAIN_SECONDS
             return
         live = driver.live(now)
         rank = (live & (1 << driver.me) - 1).bit_count()
         for position in positions:
             self._above = position
-            if position % live.bit_count() == rank and self._begin(position, now):
-                return
+            if position % live.bit_count() == rank and position not in self._under_way:
+                self._begin(position, now)
+                if not self._has_room(now):
+                    return
 
-    def _begin(self, position: int, now: float) -> bool:
-        """Whether there was something to do."""
+    def _begin(self, position: int, now: float) -> None:
         driver = self._driver
         round_, lane = driver.catalog.slot(position)
         try:
             descriptor = driver.catalog.descriptor(position)
         except Unreadable:
-            return False  # named already; another member has it
+            return  # named already; another member has it
         found = [
             (key, value)
             for key, value in batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane))
             if driver.store.refers(key, value)
         ]
         if not found:
-            return False
-        self._allowance -= sum([value.length for _, value in found])
-        self._busy_until = now + SECONDS_MAX
+            return
+        size = sum([value.length for _, value in found])
+        self._allowance -= size
+        self._under_way[position] = now, size
 
         def done(outcome: Loaded | Exception) -> None:
             if isinstance(outcome, Exception):
                 self._failed(position, found[0][0], outcome)
                 return
             values = tuple([(value.index, key, outcome[value]) for key, value in found])
-            driver.submit(Recode(round_, lane, values), _Outcome(self))
+            driver.submit(Recode(round_, lane, values), _Outcome(self, position))
 
         driver.load([value for _, value in found], done, background=True)
-        return True
 
     def _failed(self, position: int, key: bytes, error: Exception) -> None:
         """The values cannot be had now. Until they can, or nothing refers to them any more, the
         number of members stays as it is: so the operator is told which they are."""
-        self._busy_until = self._last + AGAIN_SECONDS
+        self.ended(position, well=False)
         attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
         if attempts == ATTEMPTS or (isinstance(error, Corrupt) and attempts == 1):
             name = key[:KEY_BYTES].decode(errors="replace")
             self._driver.report(f"recode.waits position={position} key={name!r}: {error}")
 
-    def ended(self, *, well: bool) -> None:
+    def ended(self, position: int, *, well: bool) -> None:
         """The command was applied, or was not in time."""
         self.recoded += well
-        self._busy_until = 0.0 if well else self._last + AGAIN_SECONDS
+        since, _ = self._under_way.pop(position, (-inf, 0))
+        is_quick = self._clock() - since < SLOW_SECONDS
+        self._width = min(UNDER_WAY_MAX, self._width + 1) if is_quick else max(1, self._width - 1)
+        if not well:
+            self._pause_until = self._last + AGAIN_SECONDS
 
 
 class _Outcome:
     """The reply to one `Recode`."""
 
-    __slots__ = ("_finished", "_recoder")
+    __slots__ = ("_finished", "_position", "_recoder")
 
-    def __init__(self, recoder: Recoder) -> None:
+    def __init__(self, recoder: Recoder, position: int) -> None:
         self._recoder = recoder
+        self._position = position
         self._finished = False
 
     def done(self) -> bool:
@@ -140,8 +171,8 @@ class _Outcome:
 
     def set_result(self, _result: Result, /) -> None:
         self._finished = True
-        self._recoder.ended(well=True)
+        self._recoder.ended(self._position, well=True)
 
     def set_exception(self, _error: Exception, /) -> None:
         self._finished = True
-        self._recoder.ended(well=False)
+        self._recoder.ended(self._position, well=False)
