@@ -164,11 +164,12 @@ _TUNING = (
         """heartbeat-interval=100 election-timeout=1000 snapshot-count snapshot-catchup-entries=5000
         max-snapshots=5 max-wals=5 max-learners=1""",
     ),
+    *_each(Treatment.IGNORED, _RAFT, Kind.BOOL, "initial-election-tick-advance=true pre-vote=true"),
     *_each(
         Treatment.IGNORED,
-        _RAFT,
+        "a removal that would leave no majority is always refused",
         Kind.BOOL,
-        "initial-election-tick-advance=true pre-vote=true strict-reconfig-check=true",
+        "strict-reconfig-check=true",
     ),
     *_each(Treatment.IGNORED, _RAFT, Kind.DURATION, "raft-read-timeout=5s raft-write-timeout=5s"),
     *_each(
