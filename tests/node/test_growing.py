@@ -185,6 +185,24 @@ def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:
     assert sum(cluster.driver(each.id).recoder.recoded for each in cluster.alive()) == 300
 
 
+@pytest.mark.parametrize(
+    ("count", "size", "step_seconds", "most"), [(60, 100, 0.01, 1), (36, 600_000, 0.001, 2)]
+)
+def test_few_are_coded_anew_at_a_time_if_they_are_slow_or_large(count, size, step_seconds, most):
+    cluster = Growing()
+    for number in range(count):
+        cluster.do(1, Put(b"k%d" % number, b"x" * size))
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
+    under_way = []
+    while not recoded(cluster)() and len(under_way) < 5000:
+        cluster.step()
+        cluster.now += step_seconds
+        under_way.append(len(cluster.driver(1).recoder._under_way))
+    assert recoded(cluster)()
+    busy = [each for each in under_way if each]
+    assert max(busy[len(busy) // 2 :]) == most
+
+
 def test_a_value_has_more_fragments_than_there_are_voters_now() -> None:
     """Those that stay hold the last ones."""
     cluster = Growing(5)
