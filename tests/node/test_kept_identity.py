@@ -10,7 +10,15 @@ import pytest
 from racos.mvcc.members.commands import Occupant
 from racos.mvcc.members.table import Members
 from racos.node.settings.config import ConfigError, NodeConfig, parse
-from racos.node.settings.identity import Identity, Member, follow, identify, moved, remember
+from racos.node.settings.identity import (
+    Identity,
+    Member,
+    follow,
+    identify,
+    moved,
+    remember,
+    serves_at,
+)
 
 URLS = {f"n{i}": f"http://10.0.0.{i}:2380" for i in (1, 2, 3)}
 INITIAL = ",".join(f"{name}={url}" for name, url in URLS.items())
@@ -155,6 +163,18 @@ def test_an_address_is_the_last_one_told(tmp_path: Path) -> None:
     updated = own._replace(peer_urls=("http://table:1",), since=2)
     after = follow(after, table_of(founded, 2, lane, updated))
     assert after.members[lane].peer_urls == ("http://table:1",)
+
+
+@pytest.mark.parametrize("in_the_way", ["identity.json.new", "identity.json"])
+def test_client_urls_that_cannot_be_kept_are_known_and_warned_of_once(tmp_path, caplog, in_the_way):
+    identity, urls = found(tmp_path), ("http://elsewhere:1",)
+    lane = another(identity)
+    (tmp_path / in_the_way).unlink(missing_ok=True)
+    (tmp_path / in_the_way).mkdir()
+    for _ in range(2):
+        identity = serves_at(tmp_path, identity, lane, urls)
+    assert identity.members[lane].client_urls == urls
+    assert caplog.text.count(f"peer.urls lane={lane} cannot be kept") == 1
 
 
 def test_a_directory_knows_how_its_values_are_coded(tmp_path: Path) -> None:
