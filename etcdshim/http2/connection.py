@@ -56,6 +56,7 @@ from etcdshim.http2.frames import (
 from etcdshim.http2.head import Head, Heads, Malformed, scheme_of
 from etcdshim.http2.hpack import LIST_SIZE_MAX
 from etcdshim.http2.outgoing import Outgoing
+from etcdshim.http2.receipt import Receipt
 from etcdshim.http2.stream import HttpStream
 from etcdshim.rpc.counts import Traffic
 
@@ -157,6 +158,8 @@ class Connection(asyncio.Protocol):
         self._last_stream = 0
         self._received = 0
         self._draining = False
+        self._is_done = False  # drained: all is answered, but may not have arrived yet
+        self._receipt = Receipt(self.out)
         self._wants_literals = False  # the client was asked to leave the dynamic table alone
         self.common_name = ""  # of the client's certificate
         self.scheme = "http"
@@ -178,6 +181,7 @@ class Connection(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:  # noqa: ARG002
         self.out.close(ConnectionResetError("the client has left"))
+        self._receipt.give_up()
         self._requests.clear()
         for call in self._each_running():
             call.depart()
@@ -361,7 +365,7 @@ class Connection(asyncio.Protocol):
         elif kind == PUSH_PROMISE:
             raise ProtocolError("a client cannot push")
         elif kind == GOAWAY:
-            self.drain()
+            self._drain()
         elif kind == PRIORITY_FRAME and (stream == 0 or len(payload) != 5):
             raise ProtocolError("PRIORITY of a wrong shape", FRAME_SIZE_ERROR)
 
@@ -486,7 +490,9 @@ class Connection(asyncio.Protocol):
     def _ping(self, stream: int, flags: int, payload: bytes) -> None:
         if stream != 0 or len(payload) != 8:
             raise ProtocolError("PING of a wrong shape", FRAME_SIZE_ERROR)
-        if not flags & ACK:
+        if flags & ACK:
+            self._receipt.answered(payload)
+        else:
             self.out.answer_ping(payload)
 
     def _grow(self, stream: int, payload: bytes) -> None:
@@ -551,6 +557,13 @@ class Connection(asyncio.Protocol):
     # The connection's end.
 
     def drain(self) -> None:
+        """Tell the client to open no further streams, and serve those that it opens until it knows
+        (RFC 9113, 6.8): not every client repeats a call that was refused."""
+        if not self._draining:
+            self.out.send(frames.goaway(WINDOW_MAX, NO_ERROR))
+            self._receipt.ask(self._drain)
+
+    def _drain(self) -> None:
         """Take no further streams, and close when those that are open have ended."""
         if self._draining or self.out.closed:
             return
@@ -567,8 +580,12 @@ class Connection(asyncio.Protocol):
         asyncio.get_running_loop().call_later(_LAST_WORDS_SECONDS, self._close)
 
     def _close_if_done(self) -> None:
-        if not (self._requests or self._running or self._streams) and self.out.idle:
-            self._close()
+        if self._is_done or self._requests or self._running or self._streams or not self.out.idle:
+            return
+        # Not at once: a closed socket answers the client's next frame with a reset, and what was
+        # not read by then is lost.
+        self._is_done = True
+        self._receipt.ask(self._close)
 
     def _close(self) -> None:
         self.out.flush()

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final, cast
 
 from etcdshim.http2.connection import Calls, Connection, Serving
@@ -18,6 +19,8 @@ _log = logging.getLogger("etcdshim.http2")
 _TELL_SECONDS: Final = 10.0  # between lines about clients that are refused
 BACKLOG: Final = 4096  # connections that wait to be accepted
 _FIRST_BYTES_SECONDS: Final = 10.0  # for a new connection to say anything
+# For connections that were told to end: one whose client reads nothing never does.
+_LAST_SECONDS: Final = 0.5
 
 
 class Server:
@@ -66,18 +69,18 @@ class Server:
             server.close()
         for connection in list(self._connections):
             connection.drain()
-        try:
-            async with asyncio.timeout(grace):
-                await self._ended()
-        except TimeoutError:
-            for connection in list(self._connections):
-                connection.abandon()
-            await self._ended()
+        await self._ended(grace)
+        for connection in list(self._connections):
+            connection.abandon()
+        await self._ended(_LAST_SECONDS)
 
-    async def _ended(self) -> None:
-        while self._connections:
-            self._empty.clear()
-            await self._empty.wait()
+    async def _ended(self, seconds: float) -> None:
+        """Wait until all connections have ended, or for so long."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while self._connections:
+                    self._empty.clear()
+                    await self._empty.wait()
 
     def _open(self) -> _Opening:
         opening = _Opening(self)

@@ -111,6 +111,14 @@ class Client:
     def send(self, data):
         self.connection.data_received(data)
 
+    def answer_pings(self):
+        """As long as a PING is the last thing that it was sent."""
+        self.connection.out.flush()
+        ping, answered = frames.frame_header(8, frames.PING, 0, 0), None
+        while (last := b"".join(self.socket.written)[-17:]).startswith(ping) and last != answered:
+            self.send(frames.frame(frames.PING, frames.ACK, 0, last[len(ping) :]))
+            answered = last
+
     def frames(self, request, metadata=(), body=None):
         self.stream += 2
         path = PATHS[type(request)].encode()
@@ -215,6 +223,7 @@ async def conversation(seed, calls):
     assert client.open_calls == 0
     assert len(client.ends()) == client.stream // 2 + 1
     client.connection.drain()
+    client.answer_pings()
     assert client.closed
     counts = client.app.counts
     return (client.ends(), counts.started, counts.failed), backend.bursts
@@ -337,8 +346,10 @@ async def test_a_connection_that_drains_closes_when_they_are_answered():
     await client.known()
     streams = client.call(*[put(b"k")] * 3)
     client.connection.drain()
+    client.answer_pings()
     assert not client.closed
     client.backend.turn()
+    client.answer_pings()
     assert client.closed
     assert list(client.ends()) == streams
 
@@ -389,6 +400,7 @@ async def test_a_backend_that_refuses_at_once_leaves_nothing_open():
     assert [end[0] for end in map(client.ends().get, streams)] == ["14"] * 3
     assert client.open_calls == 0
     client.connection.drain()
+    client.answer_pings()
     assert client.closed
 
 
