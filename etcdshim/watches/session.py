@@ -320,7 +320,8 @@ class WatchSession:
             return
         # From here on nothing awaits: see `hub`.
         self._sweep.passed(piece.reached)
-        header = self._hub.header_at(target)
+        # Not the newest revision: some clients resume behind the header's, not the last event's.
+        header = self._hub.header_at(piece.reached)
         for watcher in watchers:
             if watcher not in self._behind:
                 continue  # it was cancelled

@@ -1,8 +1,9 @@
 """Watch streams under random load, slow readers, late loads and compactions, against a plain model.
 
 Checked for every watcher: each event of its span from its start on, exactly once and in order; for
-every progress notice: all events up to its revision were received before it. A watcher that was
-overtaken by a compaction may end early, but without a gap. Not checked: how events are batched.
+every progress notice and every answer with events: all events up to its revision were received by
+then. A watcher that was overtaken by a compaction may end early, but without a gap. Not checked:
+how events are batched.
 """
 
 from __future__ import annotations
@@ -100,6 +101,8 @@ class Checker:
             seen.events.append((kv.mod_revision, kv.key, kv.value, bool(event.type)))
             if seen.request.prev_kv and kv.create_revision != kv.mod_revision:
                 assert event.HasField("prev_kv")
+        # Some clients resume behind the header's revision.
+        assert seen.events == self.expected(seen, answer.header.revision)
 
     def expected(self, seen: Seen, last: int) -> list[Change]:
         request = seen.request
