@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
-from racos.mvcc.command import CodedValue, Event, KeyValue, Value
-from racos.mvcc.encoding import INLINE, decode_record, encode_record, record_fields
+from racos.mvcc.command import Event, KeyValue, Value
+from racos.mvcc.encoding import INLINE, KIND_AT, decode_record, encode_record
 
 __all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten"]
 
 # The key; its new record, None if it was deleted; and the record before, None if it was not live.
 Written: TypeAlias = tuple[bytes, bytes | None, bytes | None]
 Change: TypeAlias = Event | Written
-# Values that were coded anew, by the key and the revision of the version that has them.
-_Recoded: TypeAlias = Mapping[tuple[bytes, int], Value]
+# Values that were coded anew, by the key and the value as it was.
+_Recoded: TypeAlias = Mapping[tuple[bytes, Value], Value]
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 
@@ -59,14 +59,12 @@ def rewritten(change: Written, values: _Recoded) -> Written:
 
 
 def _renamed(kv: KeyValue, values: _Recoded) -> KeyValue:
-    value = values.get((kv.key, kv.mod_revision))
-    if value is None or not isinstance(kv.value, CodedValue):
+    if isinstance(kv.value, bytes) or (kv.key, kv.value) not in values:
         return kv
-    return kv._replace(value=value)
+    return kv._replace(value=values[kv.key, kv.value])
 
 
 def _rewritten(key: bytes, record: bytes, values: _Recoded) -> bytes:
-    _, revision, _, _, kind = record_fields(record)
-    if kind == INLINE or (key, revision) not in values:
+    if record[KIND_AT] == INLINE:
         return record
     return encode_record(_renamed(decode_record(key, record), values))

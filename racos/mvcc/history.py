@@ -28,7 +28,7 @@ from racos.mvcc.encoding import (
     walk_changes,
 )
 from racos.mvcc.errors import Compacted, Inconsistent
-from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.keyindex import KeyIndex, Replaced
 from racos.mvcc.lazy import Lazy
 from racos.mvcc.records import RECORD_OVERHEAD_BYTES
 from racos.mvcc.shelf import Shelf
@@ -37,8 +37,6 @@ from racos.mvcc.usage import Usage
 
 Entry: TypeAlias = list[Change] | Written  # what one revision did; nearly all are one plain put
 
-# A version before and after its value was coded anew, and whether it is a past one.
-Replaced: TypeAlias = tuple[KeyValue, KeyValue, bool]
 _Names: TypeAlias = list[tuple[bool, bytes]]  # of a revision's changes: whether it deletes, the key
 # Revisions that were wanted, where to go on, and how many changes were looked at.
 _Searched: TypeAlias = tuple[Collection[int], int, int]
@@ -142,7 +140,7 @@ class History:
             self._sizes.append((len(entries), size))
             self._bytes += size
         while self._bytes > self._bytes_max:
-            self._shorten()
+            self._shorten(self._bytes_max * 3 // 4)
 
     def events(
         self,
@@ -259,20 +257,28 @@ class History:
         if not changed:
             return
         self._spared = 0, None
-        values = {(kv.key, kv.mod_revision): now.value for kv, now, _ in changed}
+        values = {(kv.key, kv.value): now.value for kv, now, _ in changed}
         keys = {key for key, _ in values}
-        first, recent = self._first_recent, self._recent
-        if any(past for *_, past in changed):  # some later change names it as what was before
-            places: Iterable[int] = range(len(recent))
-        else:
-            places = [revision - first for _, revision in values if revision >= first]
-        for place in places:
-            entry = recent[place]
-            if not isinstance(entry, list):
-                if entry[0] in keys:
-                    recent[place] = rewritten(entry, values)
-            elif not keys.isdisjoint([key for _, key in names_of(entry)]):
-                recent[place] = [renamed(change, values) for change in entry]
+        # The change that made a version names it, and the next one as what was before.
+        revisions = {revision for kv, _, until in changed for revision in (kv.mod_revision, until)}
+        for revision in revisions:
+            self._leave_to_shelf_if_long(revision)
+            if (place := revision - self._first_recent) < 0:
+                continue
+            entry = self._recent[place]
+            if isinstance(entry, list):
+                self._recent[place] = [
+                    renamed(change, values) if key in keys else change
+                    for change, (_, key) in zip(entry, names_of(entry), strict=True)
+                ]
+            else:
+                self._recent[place] = rewritten(entry, values)
+
+    def _leave_to_shelf_if_long(self, revision: int) -> None:
+        """Else all that a range delete has replaced would be gone through for each of it."""
+        is_in_both = self._first_recent <= revision <= self._saved
+        if is_in_both and len(self._recent[revision - self._first_recent]) > FEW_EVENTS:
+            self._shorten(0)
 
     def keeps_replaced(self, revision: int) -> bool:
         """Whether a compaction at `revision` spares the versions that this very revision replaced.
@@ -406,9 +412,9 @@ class History:
         entry, data = next(found, (changes_key(0), b""))
         return revision_of_changes(entry), data
 
-    def _shorten(self) -> None:
-        """Forget at least the oldest quarter of what the shelf has as well."""
-        gone, wanted = 0, self._bytes - self._bytes_max * 3 // 4
+    def _shorten(self, bytes_max: int) -> None:
+        """Forget the oldest of what the shelf has as well, until no more than that is left."""
+        gone, wanted = 0, self._bytes - bytes_max
         while wanted > 0:
             revisions, size = self._sizes.popleft()
             gone += revisions

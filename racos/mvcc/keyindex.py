@@ -15,13 +15,14 @@ from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import chain, filterfalse, groupby, islice
 from operator import itemgetter
-from typing import TypeAlias, cast
+from typing import NamedTuple, TypeAlias, cast
 
 from xxhash import xxh3_64_intdigest
 
 from racos.mvcc.burial import Burial, Part
 from racos.mvcc.changes import Written
-from racos.mvcc.command import CodedValue, Event, KeyValue, Puts
+from racos.mvcc.coded_pasts import CodedPasts
+from racos.mvcc.command import CodedValue, Event, KeyValue, Puts, Value
 from racos.mvcc.encoding import (
     CODED,
     CODED_DIGEST,
@@ -31,6 +32,7 @@ from racos.mvcc.encoding import (
     PAST,
     RECORD_BYTES,
     after,
+    coded_name,
     decode_record,
     encode_coded,
     encode_record,
@@ -66,6 +68,14 @@ Referred = Callable[[CodedValue, int], None]
 Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that keys lose
 
 
+class Replaced(NamedTuple):
+    """One version whose value is kept in another way now."""
+
+    before: KeyValue
+    now: KeyValue
+    until: int  # the revision that made it a past one; 0 if it is the present one
+
+
 class KeyIndex:
     """All versions of all keys that are still readable. Writes must come in revision order."""
 
@@ -75,6 +85,7 @@ class KeyIndex:
         "_number",
         "_records",
         "_shelf",
+        "coded_pasts",
         "get",
         "get_all",
         "order",
@@ -101,6 +112,7 @@ class KeyIndex:
         self._shelf = shelf
         self._records = Records(shelf, cache_bytes)
         self.order = Order(shelf)
+        self.coded_pasts = CodedPasts(shelf)
         # The key's present version, None if it is not live; `peek` is for those who pass by once.
         self.get = self._records.get
         self.get_all = self._records.get_all
@@ -236,27 +248,30 @@ class KeyIndex:
         present = self._records.to_write(keys).get
         return [record_fields(record)[1] if record else 0 for record in map(present, keys)]
 
-    def replace(
-        self, key: bytes, replaced: Callable[[KeyValue], KeyValue | None]
-    ) -> list[tuple[KeyValue, KeyValue, bool]]:
-        """Versions of a key as `replaced` has them, where it gives one: before, now, and whether it
-        is a past one. Nothing but the way in which a value is kept may differ."""
+    def replace(self, key: bytes, name: bytes, value: Value) -> list[Replaced]:
+        """The versions of a key whose value has that name (`coded_name`) get this one: the same
+        bytes, kept in another way."""
         self.settle()
-        found: list[tuple[KeyValue, KeyValue, bool]] = []
+        found: list[Replaced] = []
         present = self.get(key)
-        if present is not None and (now := replaced(present)) is not None:
+        if present is not None and _name_of(present.value) == name:
+            now = present._replace(value=value)
             self._exchange(present, now)
             self.sums.live += version_hash(key, self._records.put(now))
             self.sums.live -= version_hash(key, encode_record(present))
-            found.append((present, now, False))
-        for entry, data in list(self._shelf.scan(past_of(key), past_key(key, _NEVER, 0))):
+            found.append(Replaced(present, now, 0))
+        for entry, data in self.coded_pasts.find(key, name):
             kv = decode_record(key, data)
-            if (now := replaced(kv)) is not None:
-                new = encode_record(now)
-                self._exchange(kv, now)
-                self._shelf.put(entry, new)
-                self.sums.past += version_hash(key, new) - version_hash(key, data)
-                found.append((kv, now, True))
+            now = kv._replace(value=value)
+            new = encode_record(now)
+            self._exchange(kv, now)
+            self._shelf.put(entry, new)
+            self.sums.past += version_hash(key, new) - version_hash(key, data)
+            following = self.coded_pasts.following(key, entry)
+            # With neither, a compaction has taken its tombstone, and nobody sees it.
+            successor = decode_record(key, following) if following else present or kv
+            found.append(Replaced(kv, now, successor.mod_revision))
+        self.coded_pasts.rename(key, name, _name_of(value))
         return found
 
     def refers(self, key: bytes, value: CodedValue) -> bool:
@@ -265,7 +280,7 @@ class KeyIndex:
         if present is not None and present.value == value:
             return True
         self.settle()
-        past = self._shelf.scan(past_of(key), past_key(key, _NEVER, 0))
+        past = self.coded_pasts.find(key, _name_of(value))
         return any(decode_record(key, data).value == value for _, data in past)
 
     def _exchange(self, before: KeyValue, now: KeyValue) -> None:
@@ -563,6 +578,11 @@ class KeyIndex:
         self.sums.past += version_hash(tombstone.key, data)
         self._shelf.put(entry, data)
         self.usage.add(tombstone)
+
+
+def _name_of(value: Value) -> bytes:
+    """Empty for one that is not coded."""
+    return b"" if isinstance(value, bytes) else coded_name(value.round, value.lane, value.index)
 
 
 def _live_end(range_end: bytes) -> bytes:

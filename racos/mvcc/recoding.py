@@ -2,35 +2,18 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
-from racos.mvcc.command import CodedValue, KeyValue, Recode, Value
+from racos.mvcc.command import Recode
+from racos.mvcc.encoding import coded_name
 from racos.mvcc.history import History
-from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.keyindex import KeyIndex, Replaced
 
-__all__ = ["Recoded", "recode"]
-
-
-class Recoded(NamedTuple):
-    """One version that has another value now."""
-
-    before: KeyValue
-    now: KeyValue
-    is_past: bool  # it was not its key's present one
+__all__ = ["recode"]
 
 
-def recode(command: Recode, index: KeyIndex, history: History) -> list[Recoded]:
+def recode(command: Recode, index: KeyIndex, history: History) -> list[Replaced]:
     """Replace the values that came in one slot wherever they are."""
-    changed: list[Recoded] = []
+    changed: list[Replaced] = []
     for number, key, value in command.values:
-        name = command.round, command.lane, number
-
-        def replaced(kv: KeyValue, name: object = name, value: Value = value) -> KeyValue | None:
-            old = kv.value
-            if not isinstance(old, CodedValue) or (old.round, old.lane, old.index) != name:
-                return None
-            return kv._replace(value=value)
-
-        changed += [Recoded(*each) for each in index.replace(key, replaced)]
+        changed += index.replace(key, coded_name(command.round, command.lane, number), value)
     history.replace(changed)
     return changed

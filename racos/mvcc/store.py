@@ -652,11 +652,15 @@ class Store:
         """Whether a version of this key, present or past, has that value, as it is kept."""
         return self._index.refers(key, value)
 
+    def recoded_all(self) -> None:
+        """What made it quick to code values anew takes no more memory."""
+        self._index.coded_pasts.forget()
+
     def _apply_recode(self, command: Recode, want_result: bool) -> RecodeResult | None:
         changed = recode(command, self._index, self._history)
         for view in self._views:
             view.recoded(changed)
-        if any(change.is_past for change in changed):
+        if any(change.until for change in changed):
             self._spared = self._history.spared_sum(self.compact_revision)
         return RecodeResult(self.revision, len(changed)) if want_result else None
 

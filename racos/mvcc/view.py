@@ -15,8 +15,7 @@ from racos.errors import Corrupt, ShelfClosed
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import decode_records, encode_record, record_fields
 from racos.mvcc.history import FIRST_WRITE, History
-from racos.mvcc.keyindex import KeyIndex
-from racos.mvcc.recoding import Recoded
+from racos.mvcc.keyindex import KeyIndex, Replaced
 from racos.mvcc.sums import same_sum, version_hash
 
 __all__ = ["View", "kept"]
@@ -123,7 +122,7 @@ class View:
         assert self.first <= revision <= self.revision
         return self._while_open(self._history).changed_keys(revision)
 
-    def recoded(self, changed: Iterable[Recoded]) -> None:
+    def recoded(self, changed: Iterable[Replaced]) -> None:
         """The store tells of versions that have the same bytes under another name."""
         for before, now, _ in changed:
             if before.mod_revision <= self.revision:

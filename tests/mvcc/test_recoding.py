@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import random
 from collections import Counter
 
 import pytest
 
 from racos.errors import Unavailable
+from racos.mvcc import coded_pasts
 from racos.mvcc.command import (
     CodedValue,
+    Compact,
     Compare,
     CompareResult,
     CompareTarget,
@@ -25,6 +28,7 @@ from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Reading
+from tests.mvcc.test_long_steps import counted
 
 
 def coded(round_: int, lanes: int = 1) -> CodedValue:
@@ -100,6 +104,92 @@ def test_it_does_nothing_the_second_time() -> None:
     store.apply(Recode(1, 0, ((0, b"a", coded(12, lanes=3)),)))
     assert store.state_digest() == digest
     assert store.range(Range(b"a")).kvs[0].value == coded(9, lanes=3)
+
+
+def told(store):
+    """All events that can be read, with their previous versions."""
+    found = store.history(max(store.compact_revision, 2), store.revision)
+    return [event for _, events in found for event in events]
+
+
+def values_in(events):
+    kvs = [kv for event in events for kv in event[1:] if kv]
+    return {(kv.key, kv.value) for kv in kvs if isinstance(kv.value, CodedValue)}
+
+
+def with_value(event, old, new):
+    kvs = [kv._replace(value=new) if kv and kv.value == old else kv for kv in event[1:]]
+    return event._replace(kv=kvs[0], prev_kv=kvs[1])
+
+
+@pytest.mark.parametrize("long_versions", [0, 8, 1000])
+@pytest.mark.parametrize("seed", range(8))
+def test_every_event_has_the_new_name_whatever_is_written_between(seed, long_versions, monkeypatch):
+    monkeypatch.setattr(coded_pasts, "LONG_VERSIONS", long_versions)
+    draw, store, recoded = random.Random(seed), Store(), 0
+
+    def write(round_):
+        key = draw.choice((b"a", b"a\0"))
+        return draw.choice(
+            [Put(key, coded(round_))] * 4
+            + [Put(key, b"small"), DeleteRange(key), DeleteRange(b"a", b"b")]
+            + [Put(key, ignore_value=True)] * 2 * len(store.range(Range(key)).kvs)
+        )
+
+    for round_ in range(2, 400, 2):
+        before = told(store)
+        if draw.random() < 0.4 and values_in(before):
+            key, old = draw.choice(sorted(values_in(before)))
+            new = coded(round_, lanes=3)
+            assert store.refers(key, old)
+            store.apply(Recode(old.round, 0, ((0, key, new),)))
+            assert told(store) == [with_value(event, old, new) for event in before]
+            assert not store.refers(key, old)
+            recoded += 1
+        elif draw.random() < 0.04 and store.revision > store.compact_revision + 10:
+            store.apply(Compact(store.revision - draw.randrange(10)))
+            store.compact_some(draw.randrange(1, 30))
+        elif draw.random() < 0.3:
+            store.apply(Txn((), (write(round_), Put(b"a", coded(round_ + 1)))))
+        else:
+            store.apply(write(round_))
+    assert recoded > 40
+
+
+def test_a_version_that_was_found_before_may_be_compacted_by_now():
+    store = Store()
+    for number in range(100):
+        store.apply(Put(b"a", coded(number)))
+    assert store.refers(b"a", coded(7))
+    store.apply(Compact(50))
+    store.compact_some(1000)
+    assert not store.refers(b"a", coded(7))
+    assert store.apply(Recode(7, 0, ((0, b"a", coded(200, lanes=3)),))).versions == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("each", [10_000, 2, 1], ids=["one key", "two each", "all deleted at once"])
+def test_the_work_grows_as_the_number_of_versions_does(each):
+    def lines(versions):
+        store = Store()
+        puts = [Put(b"%d" % (number // each), coded(number)) for number in range(versions)]
+        for put in puts:
+            store.apply(put)
+        if each == 1:
+            store.apply(DeleteRange(b"0", b":"))
+        store.commit()
+
+        def work():
+            for put in puts:
+                assert store.refers(put.key, put.value)
+                new = coded(put.value.round + versions, lanes=3)
+                assert store.apply(Recode(put.value.round, 0, ((0, put.key, new),))).versions == 1
+
+        _, count = counted(work() for _ in range(1))
+        assert {value.round // versions for _, value in values_in(told(store))} == {1}
+        return count
+
+    assert lines(1200) < 2.2 * lines(600)
 
 
 def with_large_values():

@@ -174,6 +174,19 @@ def test_large_values_are_coded_anew() -> None:
         assert cluster.value(1, key) == value
 
 
+def test_a_member_without_a_vote_knows_when_all_is_coded_anew() -> None:
+    """Until then it ticks often, and remembers where the values of long pasts are."""
+    cluster = Growing()
+    for number in range(40):
+        cluster.do(1, Put(b"k", b"%0100d" % number))
+    learner = cluster.add(1, wants_vote=False)
+    cluster.add(1)
+    cluster.add(1)
+    assert cluster.run(5.0, lambda: not cluster.driver(learner).recoder.is_done)
+    assert cluster.run(3.0, lambda: cluster.driver(learner).recoder.is_done)
+    assert recoded(cluster)()
+
+
 def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:
     """Each is a batch. One for each tick would take hours for a million."""
     cluster = Growing()

@@ -30,8 +30,7 @@ ATTEMPTS: Final = 10  # that fail before the operator hears of it
 KEY_BYTES: Final = 100  # of a key in a report
 UNDER_WAY_MAX: Final = 16  # batches
 UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
-# If one takes longer, fewer are begun together: writes of clients take as long meanwhile, and to
-# apply one takes long if its key has many versions.
+# If one takes longer, fewer are begun together: writes of clients take as long meanwhile.
 SLOW_SECONDS: Final = 0.02
 _AT_ONCE = 100  # batches looked at in one tick
 
@@ -79,9 +78,11 @@ class Recoder:
         driver = self._driver
         if not self._has_room(now):
             return
-        if not driver.votes or driver.succession.end:
+        if driver.succession.end:
             return
-        if driver.proof.proven and not driver.keeper.is_cramped:
+        if not driver.votes:  # the work is that of the others
+            self._rest(now, is_done=not driver.catalog.has_older_codes)
+        elif driver.proof.proven and not driver.keeper.is_cramped:
             self._go_on(now)
 
     def _has_room(self, now: float) -> bool:
@@ -97,9 +98,7 @@ class Recoder:
         driver = self._driver
         positions = driver.catalog.older_codes(self._above, _AT_ONCE)
         if not positions:
-            self.is_done = self._above < 0
-            self._above = -1
-            self._pause_until = now + AGAIN_SECONDS
+            self._rest(now, is_done=self._above < 0)
             return
         live = driver.live(now)
         rank = (live & (1 << driver.me) - 1).bit_count()
@@ -109,6 +108,13 @@ class Recoder:
                 self._begin(position, now)
                 if not self._has_room(now):
                     return
+
+    def _rest(self, now: float, *, is_done: bool) -> None:
+        self.is_done = is_done
+        self._above = -1
+        self._pause_until = now + AGAIN_SECONDS
+        if is_done:
+            self._driver.store.recoded_all()
 
     def _begin(self, position: int, now: float) -> None:
         driver = self._driver
