@@ -199,9 +199,15 @@ def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "size", "step_seconds", "most"), [(60, 100, 0.01, 1), (36, 600_000, 0.001, 2)]
+    ("count", "size", "step_seconds", "most"),
+    [
+        (90, 100, lambda under_way: 0.01 * max(1, under_way), 2),
+        (150, 100, lambda _: 0.01, 16),
+        (36, 600_000, lambda _: 0.001, 2),
+    ],
+    ids=["each slows the others", "far members", "large"],
 )
-def test_few_are_coded_anew_at_a_time_if_they_are_slow_or_large(count, size, step_seconds, most):
+def test_as_many_are_coded_anew_at_a_time_as_slow_nothing_down(count, size, step_seconds, most):
     cluster = Growing()
     for number in range(count):
         cluster.do(1, Put(b"k%d" % number, b"x" * size))
@@ -209,8 +215,8 @@ def test_few_are_coded_anew_at_a_time_if_they_are_slow_or_large(count, size, ste
     under_way = []
     while not recoded(cluster)() and len(under_way) < 5000:
         cluster.step()
-        cluster.now += step_seconds
         under_way.append(len(cluster.driver(1).recoder._under_way))
+        cluster.now += step_seconds(under_way[-1])
     assert recoded(cluster)()
     busy = [each for each in under_way if each]
     assert max(busy[len(busy) // 2 :]) == most

@@ -30,7 +30,8 @@ ATTEMPTS: Final = 10  # that fail before the operator hears of it
 KEY_BYTES: Final = 100  # of a key in a report
 UNDER_WAY_MAX: Final = 16  # batches
 UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
-# If one takes longer, fewer are begun together: writes of clients take as long meanwhile.
+# If one takes so much longer than the quickest, fewer are begun together: writes of clients are
+# held up as long meanwhile. What the quickest takes is distance and disks.
 SLOW_SECONDS: Final = 0.02
 _AT_ONCE = 100  # batches looked at in one tick
 
@@ -46,6 +47,7 @@ class Recoder:
         "_driver",
         "_last",
         "_pause_until",
+        "_quickest",
         "_rate",
         "_under_way",
         "_width",
@@ -62,6 +64,7 @@ class Recoder:
         self._above = -1  # the position looked at last
         self._pause_until = 0.0
         self._under_way: dict[int, tuple[float, int]] = {}  # by position: since when, bytes
+        self._quickest = inf  # seconds that a batch took
         self._width = 1  # so many may be under way
         self._attempts: dict[int, int] = {}  # that failed, by position
         self.is_done = not driver.catalog.has_older_codes
@@ -156,7 +159,10 @@ class Recoder:
         """The command was applied, or was not in time."""
         self.recoded += well
         since, _ = self._under_way.pop(position, (-inf, 0))
-        is_quick = self._clock() - since < SLOW_SECONDS
+        seconds = self._clock() - since
+        if well:
+            self._quickest = min(self._quickest, seconds)
+        is_quick = well and seconds < self._quickest + SLOW_SECONDS
         self._width = min(UNDER_WAY_MAX, self._width + 1) if is_quick else max(1, self._width - 1)
         if not well:
             self._pause_until = self._last + AGAIN_SECONDS
