@@ -22,6 +22,7 @@ from racos.node.node import Node
 
 # Counters whose names have no `_total` in etcd; the library adds it to all.
 _BARE = (b"etcd_server_health_success", b"etcd_server_health_failures")
+_OLDER_CODES_MAX = 10_000  # counted: each is read from the index
 
 
 class NodeCollector(Collector):
@@ -86,7 +87,7 @@ class NodeCollector(Collector):
             "racos_votes": ("Whether this member has one.", int(figures.votes)),
             "racos_values_to_recode": (
                 "Batches of large values still coded for another number of members, up to 10000.",
-                figures.older_codes,
+                len(self._node.driver.catalog.older_codes(-1, _OLDER_CODES_MAX)),
             ),
             "racos_config_epoch": ("Newest epoch of the configuration.", figures.epoch),
             "racos_reads_locally": (

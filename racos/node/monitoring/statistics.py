@@ -44,14 +44,10 @@ class Statistics(NamedTuple):
     room: RoomStatistics
     voters: int
     votes: bool  # whether this member is one of them
-    older_codes: int  # batches coded for another number of voters, as far as they are counted
     recoded: int  # of them by this member, since the start
     silence: Progress | None  # of a member that has lost its memory, until it takes part again
     reads_locally: bool  # linearizable reads ask nobody just now
     questions_spared: int  # by such reads; those that come together would share one
-
-
-OLDER_CODES_MAX = 10_000  # counted
 
 
 def collect(
@@ -88,7 +84,6 @@ def collect(
         room=room,
         voters=driver.quorum.total,
         votes=driver.votes,
-        older_codes=len(driver.catalog.older_codes(-1, OLDER_CODES_MAX)),
         recoded=driver.recoder.recoded,
         silence=driver.silence.progress if driver.silence is not None else None,
         reads_locally=read_leases is not None and read_leases.all_run,
