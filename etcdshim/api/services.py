@@ -70,6 +70,7 @@ class Services:
         self._range_stream = RangeStreamService(backend, headers, access)
         self._plain = plain_routes(backend, limits, headers, access)
         self._watch = WatchService(backend, limits, headers, access)
+        self.watchers = self._watch.count
         self._lease = LeaseService(backend, limits, headers, access)
         self._maintenance = MaintenanceService(backend, headers, access)
         self._alarms = AlarmService(backend, headers, access)

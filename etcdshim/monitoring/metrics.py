@@ -1,4 +1,4 @@
-"""What etcd's metrics say of calls, health checks, versions and descriptors; collected when asked.
+"""What etcd's metrics say of calls, watchers, health checks, versions and descriptors.
 
 What they say of a member's state is in `racos.node.monitoring.etcd_metrics`.
 """
@@ -26,6 +26,7 @@ from etcdshim.api.services import SERVICES
 from etcdshim.monitoring.http import HttpApp
 from etcdshim.rpc.asgi import GrpcApp, Routes, Stream
 from etcdshim.rpc.wire import OK, UNAVAILABLE
+from etcdshim.watches.hub import Watchers
 from racos.histogram import Histogram
 
 _CODES: Final = (
@@ -128,6 +129,19 @@ def _timed(handler: Callable[..., Awaitable[Any]], durations: Histogram) -> Any:
             durations.note(perf_counter() - begun)
 
     return timed
+
+
+class WatcherCollector(Collector):
+    def __init__(self, count: Callable[[], Watchers]) -> None:
+        self._count = count
+
+    def collect(self) -> Iterator[Metric]:
+        watchers = self._count()
+        for name, text, value in (
+            ("watcher", "Total number of watchers.", watchers.total),
+            ("slow_watcher", "Total number of unsynced slow watchers.", watchers.behind),
+        ):
+            yield GaugeMetricFamily(f"etcd_debugging_mvcc_{name}_total", text, value)
 
 
 class CallCollector(Collector):

@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend
@@ -35,6 +35,13 @@ _JUMP_REVISIONS_MAX = 10_000
 _EVENTS_PER_STEP = FEW_EVENTS  # about a millisecond; no more are surely at hand
 
 
+class Watchers(NamedTuple):
+    """How many there are."""
+
+    total: int
+    behind: int
+
+
 class Session(Protocol):
     """One Watch stream, as the hub sees it."""
 
@@ -47,6 +54,8 @@ class Session(Protocol):
     def lose_synced(self, position: int) -> None: ...
 
     def end(self, error: GrpcError) -> None: ...
+
+    def count(self) -> Watchers: ...
 
 
 class Watcher:
@@ -172,6 +181,11 @@ class Hub:
     def is_busy(self) -> bool:
         """Whether some synced watchers have not been given all up to `dispatched` yet."""
         return self._steps is not None
+
+    def count(self) -> Watchers:
+        """Of all streams."""
+        counts = [session.count() for session in self._sessions]
+        return Watchers(sum(each.total for each in counts), sum(each.behind for each in counts))
 
     def close(self) -> None:
         """End every stream; refuse new ones."""

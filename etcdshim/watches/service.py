@@ -7,7 +7,7 @@ from etcdshim.api.header import Headers, check_call
 from etcdshim.backend import Backend
 from etcdshim.limits import Limits
 from etcdshim.rpc.asgi import Stream
-from etcdshim.watches.hub import Hub
+from etcdshim.watches.hub import Hub, Watchers
 from etcdshim.watches.session import WatchSession
 
 
@@ -28,6 +28,9 @@ class WatchService:
             stream, self._backend, self._hub, self._limits, self._headers, self._access
         )
         await session.run()
+
+    def count(self) -> Watchers:
+        return self._hub.count()
 
     def close(self) -> None:
         """End all streams with `etcdserver: server stopped`."""

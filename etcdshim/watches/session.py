@@ -29,7 +29,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import Sweep, read_history
-from etcdshim.watches.hub import Hub, Watcher
+from etcdshim.watches.hub import Hub, Watcher, Watchers
 from racos.errors import NotForLearner, RequestTimedOut, Unavailable
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
@@ -120,6 +120,9 @@ class WatchSession:
     def end(self, error: GrpcError) -> None:
         self._end = error
         self._work.set()
+
+    def count(self) -> Watchers:
+        return Watchers(len(self._watchers), len(self._behind))
 
     # ------------------------------------------------------------ requests
 

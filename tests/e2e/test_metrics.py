@@ -60,6 +60,7 @@ def test_what_both_have_is_described_alike(cluster: LocalCluster, stock: EtcdClu
     own, stock_own = described(ours), described(theirs)
     both = own.keys() & stock_own.keys()
     assert len(both) > 40
+    assert "etcd_debugging_mvcc_slow_watcher_total" in both
     assert {name: own[name] for name in both} == {name: stock_own[name] for name in both}
     own_labels, stock_labels = labels(ours), labels(theirs)
     for name in own_labels.keys() & stock_labels.keys():

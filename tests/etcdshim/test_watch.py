@@ -12,6 +12,7 @@ from etcdshim import memory_backend
 from etcdshim.api.services import Services
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
+from etcdshim.monitoring.metrics import WatcherCollector
 from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.watches.history import Sweep
@@ -392,6 +393,26 @@ async def test_transactions_are_not_kept_for_a_slow_reader_either():
     assert len(answers) <= 6  # what was kept, and the rest from the history in one
     seen = [event for answer in answers for event in summary(answer)]
     assert seen == [("put", key, revision) for revision in range(2, 52) for key in (b"a", b"b")]
+
+
+async def test_watchers_are_counted_and_those_that_are_behind() -> None:
+    server = limited(watch_outbox_entries=1)
+
+    def figures():
+        found = WatcherCollector(server.services.watchers).collect()
+        return {each.name.partition("mvcc_")[2]: each.samples[0].value for each in found}
+
+    async with server.watch() as slow, server.watch() as quick:
+        for client, key in ((slow, b"a"), (slow, b"b"), (quick, b"b")):
+            await client.create(key=key)
+        slow.stream.reading.clear()
+        for _ in range(5):
+            await server.put(b"a")
+        assert figures() == {"watcher_total": 3, "slow_watcher_total": 1}
+        slow.stream.reading.set()
+        await slow.settle()
+        assert figures() == {"watcher_total": 3, "slow_watcher_total": 0}
+    assert figures() == {"watcher_total": 0, "slow_watcher_total": 0}
 
 
 async def test_slow_reader_overtaken_by_compaction_is_told() -> None:
