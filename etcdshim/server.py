@@ -323,10 +323,7 @@ def _die(config: NodeConfig, error: BaseException) -> None:
 
 async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
     config = await join(config)  # first, as a signal may end the wait for the others
-    stop = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop.set)
+    stop, loop = _stop_by_signal(), asyncio.get_running_loop()
     try:
         make_tokens = tokens_of(config.auth_token, config.auth_token_ttl, parse_seconds)
     except (BadTokenOption, OSError) as error:
@@ -338,6 +335,7 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
     # A node that cannot be reached must not begin to take part, which writes to its log.
     await check(urls)
     async with Node(config, identity, lambda error: _die(config, error), disk) as node:
+        node.on_left = stop.set  # else its clients would go on asking it, in vain
         await _meet_others(node)
         backend = NodeBackend(node)
         passwords = Passwords(config.bcrypt_cost)
@@ -379,8 +377,17 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
                 keepalive=Keepalive(access.keepalive_interval, access.keepalive_timeout),
             )
             stop.set()
+        if node.has_left:
+            await asyncio.Event().wait()  # `_die` says so
     log.info("server.stopped")
     return 0
+
+
+def _stop_by_signal() -> asyncio.Event:
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    return stop
 
 
 async def _meet_others(node: Node) -> None:

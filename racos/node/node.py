@@ -135,6 +135,7 @@ class Node:
         self.gate = Gate()
         self._stopped = False
         self.has_left = False  # it may have heard so from the others, and never apply it
+        self.on_left: Callable[[], None] = lambda: None  # `fatal` follows a moment later
         self._timer: asyncio.TimerHandle | None = None
         self._quiet_ticks = 0
         self._rests = False
@@ -717,6 +718,7 @@ class Node:
             log.warning("member.removed id=%x", self.member_id)
             self.has_left = True
             self.stop()
+            self.on_left()
             self._loop.call_later(LEAVE_SECONDS, self._fatal, MemberRemoved())
 
     # -- alarms and space --------------------------------------------------------------------------

@@ -6,6 +6,7 @@ import asyncio
 import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 
@@ -123,6 +124,26 @@ def test_a_member_that_is_asked_to_remove_itself_answers() -> None:
                 own = stub.MemberList(pb.MemberListRequest(linearizable=True)).header.member_id
                 answer = stub.MemberRemove(pb.MemberRemoveRequest(ID=own), timeout=PATIENCE)
             assert own not in [member.ID for member in answer.members]
+
+
+def test_a_member_that_was_removed_sends_its_clients_away_at_once(three: LocalCluster) -> None:
+    """It stays for a moment, and would refuse each call of those who use all members in turn."""
+    options, failed = [("grpc.lb_policy_name", "round_robin")], []
+    log = three.log_path("n3")
+    with grpc.insecure_channel(f"ipv4:{','.join(three.endpoints())}", options) as to:
+        put, served = partial(rpc_pb2_grpc.KVStub(to).Put, pb.PutRequest(key=b"k"), PATIENCE), set()
+        while len(served) < 3:
+            served.add(put().header.member_id)
+        with ThreadPoolExecutor() as pool:
+            removal = pool.submit(remove, three, "n3", PATIENCE)
+            while not removal.done():
+                try:
+                    put()
+                except grpc.RpcError as error:
+                    failed.append(error.details())
+        removal.result()
+    assert failed.count("etcdserver: server stopped") <= 3
+    assert "n3: stopped: this member was removed" in log.read_text()
 
 
 def test_a_member_that_leaves_after_it_was_listed_has_left(
