@@ -98,6 +98,10 @@ class Driver:
         self._lease_clock = world.lease_clock or world.clock
         self._report = world.report
         self._applied = world.applied
+        self.votes = self.me < self.quorum.total
+        if not self.votes:  # before the parts are given these calls
+            self.submit = self.read = _refuse  # type: ignore[assignment,method-assign]
+            self.submit_all = self.read_all = _refuse  # type: ignore[assignment,method-assign]
         parts = assemble(settings, codec, world, options, self._calls())
         self._outbound = parts.outbound
         self._encoder = parts.encoder
@@ -134,10 +138,6 @@ class Driver:
         self.values.now = self._clock()
         self._apply()
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
-        self.votes = self.me < self.quorum.total
-        if not self.votes:
-            self.submit = self.read = _refuse  # type: ignore[assignment,method-assign]
-            self.submit_all = self.read_all = _refuse  # type: ignore[assignment,method-assign]
         self._members = self.store.members.members
         self.is_removed = self._member_id in self._members.removed
 

@@ -6,9 +6,10 @@ from collections.abc import Callable
 
 import pytest
 
-from racos.errors import Unavailable
-from racos.mvcc.command import Put
+from racos.errors import NotForLearner, Unavailable
+from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.members.commands import MemberLeave
+from tests.node.cluster import Outcome
 from tests.node.growing import Growing
 
 
@@ -172,6 +173,19 @@ def test_large_values_are_coded_anew() -> None:
     assert not cluster.driver(1).catalog.has_older_codes
     for key, value in large.items():
         assert cluster.value(1, key) == value
+
+
+@pytest.mark.parametrize("lease", [7, 8], ids=["granted", "unknown"])
+def test_a_member_without_a_vote_refuses_a_keep_alive_at_once(lease: int) -> None:
+    """Its client then asks another one, before the lease is over."""
+    cluster = Growing()
+    cluster.do(1, LeaseGrant(7, 60))
+    learner = cluster.add(1, wants_vote=False)
+    assert cluster.run(5.0, lambda: 7 in cluster.driver(learner).store.leases)
+    outcome: Outcome[int] = Outcome()
+    cluster.driver(learner).leases.keep_alive(lease, outcome)
+    assert cluster.run(0.1, outcome.done)
+    assert isinstance(outcome.error, NotForLearner)
 
 
 def test_a_member_without_a_vote_knows_when_all_is_coded_anew() -> None:
