@@ -92,10 +92,11 @@ class Self(NamedTuple):
     # The backup with which the cluster began, 0 if none; all must have the same. It is given the
     # origin of a member that calls, or 0.
     origin: Callable[[int], int] = lambda _theirs: 0
+    id: int = 0  # its own, if the members may get other lanes; else it is looked up
 
     @property
     def member_id(self) -> int:
-        return self.member_ids[self.lane]
+        return self.id or self.member_ids[self.lane]
 
     def hello(self, lane: int, joins: Joining | None = None) -> bytes:
         """What the dialling end says to the replica it expects in `lane`."""

@@ -112,6 +112,7 @@ class Mesh:
             self._removed,
             data_fragments,
             self._settle_origin,
+            member_ids[lane],
         )
         self._origin = origin
         self._on_origin = on_origin
@@ -367,7 +368,9 @@ class Mesh:
         check_host(address.host)
         joins = Joining(first.token, way) if first else None
         but_from = first.leaves_from if first else ""
-        outgoing = Outgoing(self._own, peer.lane, self._outgoing_lost, joins, but_from)
+        # With the lanes as they are now: the peer may have another one before it answers.
+        own = self._own._replace(member_ids=tuple(self._member_ids))
+        outgoing = Outgoing(own, peer.lane, self._outgoing_lost, joins, but_from)
         protocol: asyncio.BaseProtocol = outgoing
         if address.is_secure:
             if self._tls is None:

@@ -457,6 +457,31 @@ async def test_another_member_takes_a_place_and_the_former_one_is_told(cluster: 
     assert first.events == [("up", 1), ("down", 1), ("up", 1)]
 
 
+@pytest.mark.parametrize("order", [(0, 1), (1, 0), (3, 2)])
+async def test_members_get_other_numbers_at_any_moment_of_a_handshake(order, caplog) -> None:
+    for moment in range(16):
+        ports = free_ports(4)
+        arranged = [(0, ())] * (max(order) + 1)
+        for lane, id_, port in zip(order, MEMBERS, ports[2:], strict=False):
+            arranged[lane] = id_, [f"http://127.0.0.1:{port}"]
+        nodes = [Node(lane, ports, member_ids=(0, 0, *MEMBERS[:2])) for lane in (2, 3)]
+        try:
+            await asyncio.gather(*(node.mesh.start() for node in nodes))
+            for _ in range(moment):
+                await asyncio.sleep(0)
+            for node, lane in zip(nodes, order, strict=True):
+                node.mesh.arrange(lane, arranged)
+            for node, other in zip(nodes, reversed(order), strict=True):
+                await node.wait_up(other)
+                assert node.mesh.send(other, b"for %d" % other)
+            for node, lane, other in zip(nodes, order, reversed(order), strict=True):
+                await node.wait(lambda node=node: bool(node.frames))
+                assert node.frames == [(other, b"for %d" % lane, [])]
+        finally:
+            await asyncio.gather(*(node.mesh.close() for node in nodes))
+    assert [each.message for each in caplog.records if each.levelno >= logging.WARNING] == []
+
+
 async def test_a_new_member_asks_who_the_members_are(cluster: Cluster) -> None:
     ports = free_ports(1)
     url = f"http://127.0.0.1:{ports[0]}"
