@@ -68,6 +68,9 @@ _HEADER_BLOCK_MAX: Final = 2 * LIST_SIZE_MAX
 # Announced, so that clients that heed it (Go's does not) send a large value in one frame. DATA is
 # handed on as it comes: no frame is ever gathered whole for its size.
 _DATA_FRAME_MAX: Final = 2 << 20
+# A client that does not read must not ask for more and more. But one that reads a long answer
+# slowly has leases to keep alive meanwhile.
+_READ_WHILE_PAUSED_MAX: Final = 16 * 1024
 _LAST_WORDS_SECONDS: Final = 0.05  # for handlers that are cancelled to end their streams
 # A frame's header: the first byte of its length and the others, kind and flags as one number, and
 # its stream, which is negative with the reserved bit.
@@ -157,6 +160,7 @@ class Connection(asyncio.Protocol):
         self._block: tuple[int, int, bytes] | None = None  # stream, flags, until END_HEADERS
         self._last_stream = 0
         self._received = 0
+        self._read_while_paused = 0  # bytes, since the socket last took nothing
         self._draining = False
         self._is_done = False  # drained: all is answered, but may not have arrived yet
         self._receipt = Receipt(self.out)
@@ -193,8 +197,7 @@ class Connection(asyncio.Protocol):
 
     def pause_writing(self) -> None:
         self.out.paused = True
-        if self.out.transport is not None:
-            self.out.transport.pause_reading()
+        self._read_while_paused = 0
 
     def resume_writing(self) -> None:
         self.out.paused = False
@@ -224,6 +227,10 @@ class Connection(asyncio.Protocol):
             self.out.send(window_update(0, self._received))
             self._received = 0
         self.out.flush()
+        if self.out.paused and self.out.transport is not None:
+            self._read_while_paused += len(data)
+            if self._read_while_paused > _READ_WHILE_PAUSED_MAX:
+                self.out.transport.pause_reading()
 
     # Reading.
 

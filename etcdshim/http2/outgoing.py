@@ -47,12 +47,17 @@ _PONG_HEAD: Final = frame_header(8, PING, ACK, 0)
 # give it seconds.
 PONG_SECONDS: Final = 0.1
 _JOIN_BYTES_MAX: Final = 64 * 1024  # larger writes are handed over in parts, without a copy
+# Of long answers, no more than this is queued before the socket is asked whether it takes more: on
+# a slow network whatever comes later, such as the answer to a keep-alive, waits behind it.
+_AHEAD_BYTES_MAX: Final = 512 * 1024
+_WHOLE_BYTES_MAX: Final = 2 << 20  # but an answer up to this size is queued whole
 
 
 class Outgoing:
     """Frames on their way out, the connection's window, and the streams' windows that matter."""
 
     __slots__ = (
+        "_ahead",
         "_blocked",
         "_flows",
         "_flushing",
@@ -78,6 +83,7 @@ class Outgoing:
         self.paused = False  # the socket takes nothing now
         self._loop = asyncio.get_running_loop()
         self._out: list[bytes | memoryview] = []
+        self._ahead = 0  # bytes of long answers in it
         self._flushing = False
         self._pong = b""  # the answer to a PING that waits for the next write
         self._pong_timed = False  # a timer will see to it
@@ -163,17 +169,24 @@ class Outgoing:
         self._out.append(frame(HEADERS, END_HEADERS, stream, _START))
         end = _pack_success(_SUCCESS_HEAD, stream, _SUCCESS)
         size = sum(map(len, parts))
-        fits = size <= self._window and size <= self._stream_window and stream not in self._flows
-        if fits and not (self.paused or self.closed):
+        room = min(self._window, self._stream_window, _WHOLE_BYTES_MAX)
+        if size <= room and stream not in self._flows and not (self.paused or self.closed):
             self._window -= size
             self._add_frames(stream, parts, size)
             self.send(end)
+            self._ahead += size
+            self._flush_if_far_ahead()
             return
         flow = self.flow(stream)
         for part in parts:
             flow.add(part)
         flow.last = end
         self.push(stream, flow)
+
+    def _flush_if_far_ahead(self) -> None:
+        """A socket that does not take it all sets `paused`."""
+        if self._ahead >= _AHEAD_BYTES_MAX:
+            self.flush()
 
     def _add_frames(self, stream: int, parts: list[bytes], size: int) -> None:
         """As few as hold these `size` bytes. The first takes what is odd, so that all others have
@@ -252,7 +265,7 @@ class Outgoing:
         window = values.get(INITIAL_WINDOW_SIZE, self._stream_window)
         if window > WINDOW_MAX:
             raise ProtocolError(f"INITIAL_WINDOW_SIZE of {window}", FLOW_CONTROL_ERROR)
-        self._frame_size = frame_size
+        self._frame_size = min(frame_size, _WHOLE_BYTES_MAX)
         for flow in self._flows.values():
             flow.window += window - self._stream_window
         self._stream_window = window
@@ -281,6 +294,7 @@ class Outgoing:
             moved = False
             for stream in list(self._blocked):
                 moved |= self._send_part(stream, self._blocked[stream])
+            self._flush_if_far_ahead()
 
     def _send_part(self, stream: int, flow: Flow) -> bool:
         """Whether a flow could do anything."""
@@ -292,6 +306,7 @@ class Outgoing:
             self._window -= len(data)
             flow.window -= len(data)
             self._out += (frame_header(len(data), DATA, 0, stream), data)
+            self._ahead += len(data)
         if not flow.parts:
             del self._blocked[stream]
             if flow.last:
@@ -310,8 +325,11 @@ class Outgoing:
             return
         self._out = []
         if self._pong:
-            out.append(self._pong)
+            # Behind long answers it would make the way seem longer, and the client would ask for
+            # more of them at a time. Behind short ones it spares the next PING.
+            out.insert(0 if self._ahead else len(out), self._pong)
             self._pong = b""
+        self._ahead = 0
         size = sum(map(len, out))
         self._traffic.sent += size
         if size <= _JOIN_BYTES_MAX:

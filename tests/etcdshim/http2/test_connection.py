@@ -27,7 +27,7 @@ from etcdshim.http2.frames import (
     window_update,
 )
 from etcdshim.http2.hpack import encode
-from etcdshim.rpc.asgi import GrpcApp
+from etcdshim.rpc.asgi import GrpcApp, Unary
 from etcdshim.rpc.wire import frame as message
 from tests.etcdshim.asgi_support import LIMITS, Service, running
 from tests.etcdshim.http2.peer import PATIENCE, RawPeer
@@ -210,6 +210,25 @@ async def test_client_that_vanishes_cancels_its_calls(address: str, service: Ser
     await asyncio.wait_for(service.entered.wait(), PATIENCE)
     await peer.close()
     await asyncio.wait_for(service.cancelled.wait(), PATIENCE)
+
+
+async def test_a_client_that_is_slow_to_read_is_heard_but_not_for_ever(service: Service) -> None:
+    async def long(_request: BytesValue, _call: object) -> BytesValue:
+        return BytesValue(value=bytes(30 << 20))
+
+    routes = {**service.routes(), "/test.Service/Long": Unary(BytesValue, long)}
+    async with running("own", GrpcApp(routes, None, limits=LIMITS)) as address:
+        peer = await RawPeer.connect(address, {INITIAL_WINDOW_SIZE: 1 << 30})
+        peer.send(window_update(0, 1 << 30) + peer.request(1, "/test.Service/Long", HELLO))
+        await peer.until(DATA)
+        await asyncio.sleep(0.05)  # the sockets are full
+        for number in range(8):
+            value = BytesValue(value=bytes(7000)).SerializeToString()
+            peer.send(peer.request(3 + 2 * number, ECHO, value))
+            await asyncio.sleep(0.01)
+        assert 1 <= len(service.calls) < 8
+        assert (await peer.answer(17))[0] == message(value)
+        await peer.close()
 
 
 async def test_ping_is_answered(peer: RawPeer) -> None:

@@ -7,7 +7,13 @@ import random
 
 import pytest
 
-from etcdshim.http2.frames import DATA, END_STREAM, FRAME_HEADER, INITIAL_WINDOW_SIZE
+from etcdshim.http2.frames import (
+    DATA,
+    END_STREAM,
+    FRAME_HEADER,
+    INITIAL_WINDOW_SIZE,
+    MAX_FRAME_SIZE,
+)
 from etcdshim.http2.frames import FRAME_SIZE_DEFAULT as MOST
 from etcdshim.http2.outgoing import Outgoing
 
@@ -58,6 +64,38 @@ async def test_windows_are_kept_to_the_byte(connection, stream, size, ended) -> 
     for number in (1, 3):
         out.answer_in_parts(number, [bytes(70_000)])
     assert sent(out) == (bytes(size), ended)
+
+
+@pytest.mark.parametrize("frame_size", [MOST, (1 << 24) - 1])
+@pytest.mark.parametrize("sizes", [[30 << 20], [1 << 20] * 4], ids=["one", "several"])
+async def test_little_is_queued_for_a_slow_socket_whatever_the_windows(sizes, frame_size) -> None:
+    class Slow(Wire):
+        def write(self, data) -> None:
+            self.extend(data)
+            out.paused = True
+
+    out = outgoing(1 << 30, 1 << 30)
+    out.attach(Slow())
+    out.set_limits({MAX_FRAME_SIZE: frame_size})
+    for number, size in enumerate(sizes):
+        out.answer_in_parts(2 * number + 1, [bytes(size)])
+    out.flush()
+    assert len(out.transport) < 2.1 * (1 << 20)
+    out.answer(99, b"short")
+    out.transport.clear()
+    out.paused = False
+    out.pump()
+    out.flush()
+    assert b"short" in out.transport
+
+
+async def test_the_answer_to_a_ping_goes_before_a_long_answer() -> None:
+    """Clients measure the way with it."""
+    out = outgoing(1 << 20, 1 << 20)
+    out.answer_ping(b"measures")
+    out.answer_in_parts(1, [bytes(70_000)])
+    out.flush()
+    assert out.transport[9:17] == b"measures"
 
 
 async def test_nothing_of_the_body_goes_to_a_socket_that_is_full() -> None:
