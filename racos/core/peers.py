@@ -6,6 +6,7 @@ never harms agreement (docs/protocol.md, rule 2).
 
 from __future__ import annotations
 
+from math import inf
 from typing import NamedTuple
 
 from racos.core.messages import Beat
@@ -42,6 +43,7 @@ class Peers:
         "_laps",
         "_logged",
         "_logging",
+        "_part_at",
         "_penalty",
         "_reach",
         "_returning",
@@ -65,6 +67,7 @@ class Peers:
         self.suspect_after = suspect_after  # seconds of silence
         self.trips = Trips(total)
         self._heard = [now] * total
+        self._part_at = [-inf] * total
         self._down = [False] * total
         self._beat_at: list[float | None] = [None] * total  # when its last beat came
         self._gaps = [Smoothed() for _ in range(total)]  # between beats
@@ -89,6 +92,15 @@ class Peers:
         if self._absent >> peer & 1:
             self._absent_at = None
         self._down[peer] = False
+
+    def hears_part(self, peer: int, now: float) -> None:
+        """A long message of it is coming by a narrow way; all else that it says is behind that."""
+        self._heard[peer] = self._part_at[peer] = now
+        self._absent_at = None
+
+    def is_arriving(self, peer: int, now: float) -> bool:
+        """Whether that is so: to ask it for anything would only make the queue longer."""
+        return now - self._part_at[peer] < self.suspect_after
 
     def beat(self, peer: int, beat: Beat, now: float) -> None:
         """Its regular sign of life came: what it says, and how regular these are."""
@@ -160,6 +172,7 @@ class Peers:
     def became_down(self, peer: int) -> None:
         """Its connection broke: no need to wait for silence."""
         self._down[peer] = True
+        self._part_at[peer] = -inf
         self._absent_at = None
         self._beat_at[peer] = None
         self.trips.forget(peer)

@@ -3,7 +3,7 @@ replica says 0 about the rounds that it waits for.
 
 What others say again weighs as much as the batches in it, and a cluster that has more to do than it
 can would do that instead of its work. So whoever gets what it has already asks later from then on,
-and nobody asks again before an answer can be here.
+and nobody asks again before an answer can be here, or while a long message is arriving.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from racos.core.window import Window
 
 ASK_TRIPS = 1.5  # round trips before somebody is asked, and until the next question
 PAUSE_SECONDS_MAX = 1.0  # between two questions
+ARRIVING_SECONDS_MAX = 5.0  # of waiting for what comes by a narrow way; it may be something else
 _RELAX = 0.98  # of the pause, with each tick at which nobody need be asked
 
 
@@ -70,6 +71,8 @@ class Stuck:
             self._pause = max(_RELAX * self._pause, settings.ask_every)
             return
         waited = now - self._since
+        if waited < ARRIVING_SECONDS_MAX and self._is_arriving(now):
+            return
         longer = self._pause / settings.ask_every
         ask_after = self._peers.trips.at_least(settings.ask_after * longer, ASK_TRIPS)
         if waited >= ask_after and self.ask(self._whom(waited), now):
@@ -79,6 +82,13 @@ class Stuck:
         round_, lane = divmod(frontier, window.total)
         if blames and waited >= self._peers.patience(lane):
             self._nulls.say(lane, round_, min(highest_round, round_ + self._nulls.ahead))
+
+    def _is_arriving(self, now: float) -> bool:
+        """Whether what is missing may be on its way, in or behind a long message."""
+        peers, total = self._peers, self._window.total
+        if not any(peers.is_arriving(peer, now) for peer in range(total)):
+            return False
+        return not peers.suspected(now) >> self._window.frontier % total & 1
 
     def ask(self, whom: int, now: float) -> bool:
         """Ask for what is known from the frontier on, unless somebody was asked just now."""

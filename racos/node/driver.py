@@ -609,6 +609,13 @@ class Driver:
                 return self.on_messages(sender, messages)
         return self.on_messages(sender, messages)
 
+    def on_part(self, sender: int) -> None:
+        """A frame from a peer takes longer than a tick to arrive. If that were taken for silence,
+        its batch would be given up, and sent again by the same narrow way."""
+        if sender < self.quorum.total and sender not in self.guests.known:
+            self.replica.peers.hears_part(sender, self._clock())
+        self.values.hears(sender)
+
     def on_messages(self, sender: int, messages: Iterable[wire.NodeMessage]) -> bool:
         """What a frame from a peer says; whether it is worth a turn. Otherwise the next one, which
         time brings, is early enough: an idle node mostly hears signs of life."""

@@ -571,6 +571,8 @@ class Node:
 
     def _on_timer(self) -> None:
         self._timer = None
+        for lane in self.mesh.amid_frames():
+            self.driver.on_part(lane)
         self._turns.tick()  # first: whatever goes wrong here, the member takes its turn
         self._pass_time()
 

@@ -68,8 +68,18 @@ class Peer:
         self.frames_dropped = 0
         self.frames_received = 0  # on connections that ended
         self.bytes_received = 0
+        self._seen = 0, 0  # frames and bytes, by `is_amid_frame`
         self.losses = 0
         self.broken = 0
+
+    def is_amid_frame(self) -> bool:
+        """Whether bytes have come since the last call, and have not made a frame whole."""
+        frames = size = 0
+        for incoming in self.incoming.values():
+            frames += 1 + incoming.frames_received  # the hello is one, too
+            size += incoming.bytes_received
+        before, self._seen = self._seen, (frames, size)
+        return frames == before[0] and size > before[1]
 
     def move_to(self, lane: int) -> None:
         """It has another number now, and its connections with it."""

@@ -267,6 +267,10 @@ class Mesh:
         """Lanes to which frames can be sent."""
         return [lane for lane, peer in self._peers.items() if peer.up]
 
+    def amid_frames(self) -> list[int]:
+        """Lanes from which only a part of one frame has come since the last call."""
+        return [lane for lane, peer in self._peers.items() if peer.is_amid_frame()]
+
     def dismiss(self, removed: Iterable[int]) -> None:
         """These have left the cluster, and are told so when they come."""
         self._removed[:] = removed

@@ -269,3 +269,34 @@ def test_one_that_is_stuck_asks_everyone_when_the_most_advanced_does_not_answer(
         asked += [to for to, message in sends if isinstance(message, Ask)]
     assert asked[0] == 1
     assert asked[-1] == ALL
+
+
+def first_said_when_stuck(*, arriving_for: float, owner_beats: bool = True) -> tuple[float, float]:
+    """When lane 2 first asks, and first says 0, about a round of lane 0 of which it has nothing,
+    while something long is coming from lane 1."""
+    replica, asked, zero = make(lane=2), [], []
+    for step in range(1, 300):
+        now = step * 0.02
+        if now <= arriving_for:
+            replica.peers.hears_part(1, now)
+        replica.tick(now)
+        if now > arriving_for:
+            replica.receive(1, Beat(0, 0))
+        effects = hear(replica, 0, *[Beat(0, 0)] * (owner_beats or step == 1))
+        asked += [now for _, message in effects.sends if isinstance(message, Ask)]
+        zero += [now for each in effects.records if isinstance(each, StateRecord)]
+        if asked and zero:
+            break
+    return asked[0], zero[0]
+
+
+def test_nothing_is_asked_or_given_up_while_a_long_message_is_arriving() -> None:
+    """Both would have batches sent again, by a way that is too narrow as it is."""
+    assert first_said_when_stuck(arriving_for=0) == pytest.approx((0.1, 0.28), abs=0.05)
+    assert first_said_when_stuck(arriving_for=1) == pytest.approx((1.25, 1.25), abs=0.05)
+    assert first_said_when_stuck(arriving_for=9) == pytest.approx((5, 5), abs=0.05)
+
+
+def test_a_long_message_of_another_keeps_nobody_waiting_for_a_silent_owner() -> None:
+    said = first_said_when_stuck(arriving_for=9, owner_beats=False)
+    assert said == pytest.approx((0.28, 0.28), abs=0.05)

@@ -61,6 +61,20 @@ def test_an_own_fragment_that_comes_while_others_are_asked_is_taken(
     assert read == [DATA]
 
 
+@pytest.mark.parametrize(("others_come", "questions"), [(False, range(15, 20)), (True, [2])])
+def test_a_peer_whose_answers_queue_up_is_hardly_asked_again(others_come, questions) -> None:
+    """Each question adds a copy of the answer to the queue. But it may be lost, too."""
+    cluster, value = cluster_with_a_value()
+    values, asked = cluster.driver(0).values, []
+    values._send = lambda peer, _request: asked.append(peer)
+    values.load(value, lambda _: None)
+    for _ in range(45):
+        if others_come:
+            values.reply(1, FragmentReply(0, {}))
+        cluster.run(0.1)
+    assert asked.count(1) in questions
+
+
 def test_who_joins_a_fetch_has_a_deadline_of_its_own() -> None:
     cluster, value = cluster_with_a_value()
     cluster.split(0, 1)

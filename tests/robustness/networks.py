@@ -84,6 +84,19 @@ class NetworkedCluster(LocalCluster):
     def mend(self, network: int) -> None:
         self._set_ports(network, f"master br{network}")
 
+    def narrow(self, megabits: int) -> None:
+        """Each member sends no more than that in a second, and gets no more."""
+        assert self._switch is not None
+        for place, name in enumerate(self.names, 1):
+            for where, device in ((self._machines[name], "e0"), (self._switch, f"p0x{place}")):
+                words = (
+                    f"tc qdisc add dev {device} root tbf rate {megabits}mbit burst 64k limit 128k"
+                )
+                if subprocess.run(
+                    [*where.prefix, *words.split()], timeout=10, check=False
+                ).returncode:
+                    pytest.skip("no tc, or the kernel cannot limit a rate")
+
     def _set_ports(self, network: int, words: str) -> None:
         assert self._switch is not None
         for place in range(1, len(self.names) + 1):

@@ -315,6 +315,23 @@ async def test_the_queue_to_a_peer_that_does_not_read_is_bounded(cluster: Cluste
     assert first.peer(1).queued_bytes == 0
 
 
+async def test_a_frame_that_is_long_in_coming_is_noticed(cluster: Cluster) -> None:
+    ports = free_ports(2)
+    node = await cluster.add(Node(0, ports))
+    _, writer = await asyncio.open_connection("127.0.0.1", ports[0])
+    hello = b"".join(encode(Self(CLUSTER, 1, MEMBERS[:2]).hello(0)))
+    frame, amid = b"".join(encode(b"long", [bytes(3000)])), []
+    for part in (hello, frame[:1000], b"", frame[1000:2000], frame[2000:] + frame[:10]):
+        received = node.peer(1).bytes_received + len(part)
+        writer.write(part)
+        async with asyncio.timeout(5):
+            while node.peer(1).bytes_received < received:  # noqa: ASYNC110 - no event tells it
+                await asyncio.sleep(0.001)
+        amid.append(node.mesh.amid_frames())
+    assert amid == [[], [1], [], [1], []]
+    await hang_up(writer)
+
+
 async def test_damage_on_the_way_closes_the_connection_and_nothing_wrong_arrives(
     cluster: Cluster,
 ) -> None:

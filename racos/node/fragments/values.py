@@ -46,6 +46,7 @@ class Timing(NamedTuple):
     hedge: float = 0.03  # then everyone is asked, not only as many as are needed
     again: float = 0.25  # then everyone is asked again
     deadline: float = 5.0
+    queued: float = 3.0  # but only then those whose answers to earlier questions keep coming
 
 
 class _Waiter(NamedTuple):
@@ -59,6 +60,7 @@ class _Fetch:
 
     __slots__ = (
         "absent",
+        "all_asked_at",
         "answering",
         "asked",
         "asked_at",
@@ -81,7 +83,7 @@ class _Fetch:
         self.asked = 0  # bit set of peers
         self.answering = 0  # those of them that have not answered yet
         self.absent = 0  # bit set of peers not worth asking first
-        self.begun = self.asked_at = now
+        self.begun = self.asked_at = self.all_asked_at = now
         self.background = True  # until somebody waits for it
         self.waiters: deque[_Waiter] = deque()  # the one to give up first comes first
 
@@ -95,6 +97,7 @@ class Values:
         "_codes",
         "_evicted",
         "_fetches",
+        "_heard_at",
         "_local",
         "_number",
         "_quorum",
@@ -131,6 +134,7 @@ class Values:
         self._fetches: dict[int, _Fetch] = {}
         self._by_name: dict[tuple[int, int, int], _Fetch] = {}
         self._number = 0
+        self._heard_at: dict[int, float] = {}  # by peer: when fragments came last
         # By lane: its owner has nothing whole up to there.
         self._evicted = [-1] * common.quorum.total
 
@@ -248,6 +252,7 @@ class Values:
 
     def reply(self, peer: int, reply: FragmentReply) -> None:
         """Another replica's fragments."""
+        self._heard_at[peer] = self.now
         fetch = self._fetches.get(reply.number)
         if fetch is None:
             return
@@ -259,6 +264,10 @@ class Values:
         if was_alone and peer == fetch.value.lane and not self._codes.is_old(fetch.value.round):
             self._evicted[peer] = max(self._evicted[peer], self.position(fetch.value))
         self._ask_more(fetch)
+
+    def hears(self, peer: int) -> None:
+        """Something long is coming from there; answers are behind that."""
+        self._heard_at[peer] = self.now
 
     def _ask_more(self, fetch: _Fetch) -> None:
         """Others, if those who have not answered yet are too few."""
@@ -446,7 +455,16 @@ class Values:
         if not fetch.coming:
             self._look_here(fetch)
         if not self._finish(fetch):
-            self._ask(fetch, self._others(fetch))
+            self._ask(fetch, self._others(fetch) & ~self._queued(fetch))
+
+    def _queued(self, fetch: _Fetch) -> int:
+        """Bit set of peers whose answer is likely to wait behind others. Each question would add a
+        copy of it, and on a narrow way nothing would come in time any more."""
+        if self.now - fetch.all_asked_at >= self.timing.queued:
+            fetch.all_asked_at = self.now
+            return 0
+        since = self.now - self.timing.again
+        return fetch.answering & sum(1 << peer for peer, at in self._heard_at.items() if at > since)
 
     def load_all(
         self,
