@@ -280,6 +280,7 @@ def first_said_when_stuck(*, arriving_for: float, owner_beats: bool = True) -> t
         if now <= arriving_for:
             replica.peers.hears_part(1, now)
         replica.tick(now)
+        assert not replica.peers.suspected(now) >> 1 & 1
         if now > arriving_for:
             replica.receive(1, Beat(0, 0))
         effects = hear(replica, 0, *[Beat(0, 0)] * (owner_beats or step == 1))
