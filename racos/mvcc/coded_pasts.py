@@ -9,13 +9,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from racos.mvcc.encoding import CODED, CODED_NAME, KIND_AT, past_key, past_of
+from racos.mvcc.encoding import AGE_BYTES, CODED, CODED_NAME, KIND_AT, behind_past, past_of
 from racos.mvcc.shelf import Shelf
 
 LONG_VERSIONS: Final = 32  # fewer are read again
 REMEMBERED_MAX: Final = 500_000  # values, at 150 bytes; from there on no other key is taken
-_NEVER: Final = 1 << 63  # a revision above all
-_AGE_BYTES: Final = len(past_key(b"", 0, 0)) - len(past_of(b""))
 
 
 class _Past:
@@ -41,7 +39,7 @@ class CodedPasts:
     def find(self, key: bytes, name: bytes) -> list[tuple[bytes, bytes]]:
         """Entries of the shelf and their records, oldest first."""
         start, ages = past_of(key), self._read(key).ages.get(name, b"")
-        entries = [start + ages[at : at + _AGE_BYTES] for at in range(0, len(ages), _AGE_BYTES)]
+        entries = [start + ages[at : at + AGE_BYTES] for at in range(0, len(ages), AGE_BYTES)]
         found = zip(entries, map(self._shelf.get, entries), strict=True)
         return [(entry, record) for entry, record in found if record is not None]
 
@@ -53,7 +51,7 @@ class CodedPasts:
 
     def following(self, key: bytes, entry: bytes) -> bytes | None:
         """The record of the next past version, or tombstone."""
-        later = self._shelf.scan(entry + b"\0", past_key(key, _NEVER, 0))
+        later = self._shelf.scan(entry + b"\0", behind_past(key))
         return next((record for _, record in later), None)
 
     def forget(self) -> None:
@@ -64,12 +62,12 @@ class CodedPasts:
     def _read(self, key: bytes) -> _Past:
         past = self._pasts.get(key) or _Past(key)
         ages, versions, before = past.ages, 0, len(past.ages)
-        for entry, record in self._shelf.scan(past.unread, past_key(key, _NEVER, 0)):
+        for entry, record in self._shelf.scan(past.unread, behind_past(key)):
             versions += 1
             past.unread = entry + b"\0"
             if record[KIND_AT] == CODED:
                 name = record[CODED_NAME]
-                ages[name] = ages.get(name, b"") + entry[-_AGE_BYTES:]
+                ages[name] = ages.get(name, b"") + entry[-AGE_BYTES:]
         if key in self._pasts or (versions >= LONG_VERSIONS and self._remembered < REMEMBERED_MAX):
             self._pasts[key] = past
             self._remembered += len(ages) - before

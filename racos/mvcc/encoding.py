@@ -39,7 +39,7 @@ FINAL_NUMBER: Final = 0xFFFFFFFF  # of the version with which a key left its rev
 
 _END = b"\x00\x01"  # of the key in a `v` key
 _AGE = Struct(">QI")  # revision, number
-_AGE_BYTES = _AGE.size
+AGE_BYTES: Final = _AGE.size
 version_age: Final = _AGE.pack  # (revision, number): what follows `past_of` in a version's key
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _RECORD = Struct("<qqqqB")  # create, mod, version, lease, kind of value
@@ -155,13 +155,18 @@ def past_key(key: bytes, revision: int, number: int) -> bytes:
     return past_of(key) + _AGE.pack(revision, number)
 
 
+def behind_past(key: bytes) -> bytes:
+    """What lies behind all `v` entries of the key, and before those of the next."""
+    return past_key(key, 1 << 63, 0)
+
+
 def split_past_key(entry: bytes) -> tuple[bytes, int]:
     """The `v` entry's key as in `past_of`, and its revision."""
-    return entry[:-_AGE_BYTES], _AGE.unpack_from(entry, len(entry) - _AGE_BYTES)[0]
+    return entry[:-AGE_BYTES], _AGE.unpack_from(entry, len(entry) - AGE_BYTES)[0]
 
 
 def number_of_past(entry: bytes) -> int:
-    number: int = _AGE.unpack_from(entry, len(entry) - _AGE_BYTES)[1]
+    number: int = _AGE.unpack_from(entry, len(entry) - AGE_BYTES)[1]
     return number
 
 

@@ -32,6 +32,7 @@ from racos.mvcc.encoding import (
     PAST,
     RECORD_BYTES,
     after,
+    behind_past,
     coded_name,
     decode_record,
     encode_coded,
@@ -57,7 +58,6 @@ from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
 PRESENT = FINAL_NUMBER + 1  # in place of the number of a past version
-_NEVER = 1 << 63  # a revision above all
 _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
 _TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
@@ -476,7 +476,7 @@ class KeyIndex:
                 cursor = some[-1][0] + b"\x00" if len(some) == count else None
                 if cursor is not None and found is past:
                     # All of a key in one step: compaction may drop the rest of it before the next.
-                    cursor = past_key(name, _NEVER, 0)
+                    cursor = behind_past(name)
                     last = self._past_at(name, revision)
                     if last is not None:
                         past[name] = last
