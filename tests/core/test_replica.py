@@ -301,3 +301,11 @@ def test_nothing_is_asked_or_given_up_while_a_long_message_is_arriving() -> None
 def test_a_long_message_of_another_keeps_nobody_waiting_for_a_silent_owner() -> None:
     said = first_said_when_stuck(arriving_for=9, owner_beats=False)
     assert said == pytest.approx((0.28, 0.28), abs=0.05)
+
+
+def test_nothing_is_arriving_from_one_that_dies_in_the_middle_of_a_message() -> None:
+    replica = make()
+    replica.peers.hears_part(1, replica.now)
+    assert replica.peers.is_arriving(1, replica.now)
+    replica.peer_down(1)
+    assert not replica.peers.is_arriving(1, replica.now)

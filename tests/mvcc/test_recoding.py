@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import tracemalloc
 from collections import Counter
 
 import pytest
@@ -154,6 +155,23 @@ def test_every_event_has_the_new_name_whatever_is_written_between(seed, long_ver
         else:
             store.apply(write(round_))
     assert recoded > 40
+
+
+def test_what_is_remembered_of_a_long_past_is_small_and_given_back():
+    store, versions = Store(), 2000
+    for number in range(versions):
+        store.apply(Put(b"a", coded(number)))
+    tracemalloc.start()
+    try:
+        assert store.refers(b"a", coded(7))
+        remembered, _ = tracemalloc.get_traced_memory()
+        store.recoded_all()
+        left, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert left < remembered / 10
+    assert remembered < 150 * versions
+    assert store.refers(b"a", coded(7))
 
 
 def test_a_version_that_was_found_before_may_be_compacted_by_now():

@@ -9,6 +9,7 @@ import pytest
 from racos.errors import NotForLearner, Unavailable
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.members.commands import MemberLeave
+from racos.mvcc.store import Store
 from tests.node.cluster import Outcome
 from tests.node.growing import Growing
 
@@ -188,9 +189,10 @@ def test_a_member_without_a_vote_refuses_a_keep_alive_at_once(lease: int) -> Non
     assert isinstance(outcome.error, NotForLearner)
 
 
-def test_a_member_without_a_vote_knows_when_all_is_coded_anew() -> None:
+def test_a_member_without_a_vote_knows_when_all_is_coded_anew(monkeypatch) -> None:
     """Until then it ticks often, and remembers where the values of long pasts are."""
-    cluster = Growing()
+    cluster, told = Growing(), set()
+    monkeypatch.setattr(Store, "recoded_all", lambda store: told.add(id(store)))
     for number in range(40):
         cluster.do(1, Put(b"k", b"%0100d" % number))
     learner = cluster.add(1, wants_vote=False)
@@ -199,6 +201,7 @@ def test_a_member_without_a_vote_knows_when_all_is_coded_anew() -> None:
     assert cluster.run(5.0, lambda: not cluster.driver(learner).recoder.is_done)
     assert cluster.run(3.0, lambda: cluster.driver(learner).recoder.is_done)
     assert recoded(cluster)()
+    assert id(cluster.driver(learner).store) in told
 
 
 def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:

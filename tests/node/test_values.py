@@ -75,6 +75,19 @@ def test_a_peer_whose_answers_queue_up_is_hardly_asked_again(others_come, questi
     assert asked.count(1) in questions
 
 
+def test_a_peer_of_which_one_long_frame_is_coming_is_neither_suspected_nor_asked_again() -> None:
+    cluster, value = cluster_with_a_value()
+    cluster.split(0, 1)
+    driver, asked = cluster.driver(0), []
+    driver.values._send = lambda peer, _request: asked.append(peer)
+    driver.values.load(value, lambda _: None)
+    for _ in range(15):
+        driver.on_part(1)
+        cluster.run(0.1)
+    assert asked.count(1) == 1
+    assert driver.replica.peers.is_arriving(1, cluster.now)
+
+
 def test_who_joins_a_fetch_has_a_deadline_of_its_own() -> None:
     cluster, value = cluster_with_a_value()
     cluster.split(0, 1)
