@@ -12,11 +12,13 @@ import pytest
 from cluster.spec import PORTS_VARIABLE, port_range
 from tests.timing import machine
 
+FIXED_PORTS_START = 23790  # the members in tests/data expect each other from there on
+
 worker = os.environ.get("PYTEST_XDIST_WORKER", "")
 if worker and PORTS_VARIABLE not in os.environ:
     number, count = int(worker.removeprefix("gw")), int(os.environ["PYTEST_XDIST_WORKER_COUNT"])
     first, end = port_range()
-    size = (end - first) // count
+    size = (min(end, FIXED_PORTS_START) - first) // count
     os.environ[PORTS_VARIABLE] = f"{first + number * size}-{first + (number + 1) * size - 1}"
 
 # A shell starts what runs in the background with SIGINT ignored, and so would be all programs that
