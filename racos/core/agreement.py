@@ -22,7 +22,7 @@ from racos.core.messages import (
 )
 from racos.core.outbox import Outbox
 from racos.core.pace import REST_SECONDS_MIN, Pace
-from racos.core.peers import Peers
+from racos.core.peers import ARRIVING_SECONDS_MAX, Peers
 from racos.core.quorum import Quorum, bits
 from racos.core.slot import Need, Phase, Slot, awaits_rest, decision, next_state, vote
 from racos.core.transitions import NAMES, state_taken, vote_taken
@@ -292,10 +292,13 @@ class Agreement:
         """
         self._settle_pace(SETTLE_SECONDS)
         self._cover_seconds = self.peers.trips.at_least(self.patience.cover, COVER_TRIPS)
+        arriving = self.peers.arriving(self.now) if self._waiting else 0
         for slot in list(self._waiting.values()):
             if slot.decided is not None:
                 self._waiting.pop(slot.position, None)
                 continue
+            if arriving & ~slot.phases[0].states:
+                self._wait_anew(slot)
             if slot.rest_since is not None and self.now - slot.rest_since >= REST_SECONDS_MIN:
                 self._settle_pace(0.0)
                 if not self._lasts(slot.rest_since, self.pace.rest):
@@ -303,6 +306,18 @@ class Agreement:
             if slot.cover_since is not None and not slot.covered(self.quorum):
                 self._spread(slot)
             self.advance(slot)
+
+    def _wait_anew(self, slot: Slot) -> None:
+        """A state that is missing is behind a long message. Wider batches, and fragments rebuilt,
+        would go by the same narrow way."""
+        if slot.held_up_since is None:
+            slot.held_up_since = self.now
+        if self.now - slot.held_up_since >= ARRIVING_SECONDS_MAX:
+            return
+        if slot.rest_since is not None and slot.promised_vote < 0:
+            slot.rest_since = self.now
+        if slot.cover_since is not None:
+            slot.cover_since = self.now
 
     def _settle_pace(self, age: float) -> None:
         """Know how long the others usually take, as of so many seconds ago at most."""

@@ -20,6 +20,7 @@ PENALTY_SECONDS_MIN = 0.25
 PENALTY_SECONDS_MAX = 8.0
 BEHIND_WINDOWS = 2  # more than one, as beats tell of a frontier that has moved on since
 LAPS_MAX = 4  # one that always lags must get its lane back all the same
+ARRIVING_SECONDS_MAX = 5.0  # of waiting for what comes by a narrow way; it may be something else
 LOGGED_SECONDS = 0.25  # by then a replica's log has what it applied (racos.core.noting)
 
 
@@ -35,6 +36,8 @@ class Peers:
     __slots__ = (
         "_absent",
         "_absent_at",
+        "_answering",
+        "_batch_at",
         "_beat_at",
         "_behind",
         "_down",
@@ -68,6 +71,8 @@ class Peers:
         self.trips = Trips(total)
         self._heard = [now] * total
         self._part_at = [-inf] * total
+        self._batch_at = [-inf] * total  # when a long message was a batch
+        self._answering = 0  # bit set of those whose long messages lately were none
         self._down = [False] * total
         self._beat_at: list[float | None] = [None] * total  # when its last beat came
         self._gaps = [Smoothed() for _ in range(total)]  # between beats
@@ -95,12 +100,26 @@ class Peers:
 
     def hears_part(self, peer: int, now: float) -> None:
         """A long message of it is coming by a narrow way; all else that it says is behind that."""
+        if now - self._part_at[peer] >= ARRIVING_SECONDS_MAX:
+            self._answering &= ~(1 << peer)
         self._heard[peer] = self._part_at[peer] = now
         self._absent_at = None
 
-    def is_arriving(self, peer: int, now: float) -> bool:
-        """Whether that is so: to ask it for anything would only make the queue longer."""
-        return now - self._part_at[peer] < self.suspect_after
+    def heard_whole(self, peer: int, now: float, *, is_batch: bool) -> None:
+        """That message is here. Only batches are waited for: where a peer sends nothing but answers
+        to this replica's questions, writes go on without it."""
+        if is_batch:
+            self._batch_at[peer] = now
+            self._answering &= ~(1 << peer)
+        elif now - self._batch_at[peer] >= ARRIVING_SECONDS_MAX:
+            self._answering |= 1 << peer
+
+    def arriving(self, now: float) -> int:
+        """Bit set of those of which a batch may be arriving: to ask them for anything would only
+        make the queue longer."""
+        since = now - self.suspect_after
+        amid = sum([1 << peer for peer, at in enumerate(self._part_at) if at > since])
+        return amid & ~self._answering
 
     def beat(self, peer: int, beat: Beat, now: float) -> None:
         """Its regular sign of life came: what it says, and how regular these are."""

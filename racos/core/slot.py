@@ -65,6 +65,7 @@ class Slot:
         "cover_width",
         "decided",
         "held",
+        "held_up_since",
         "lane",
         "payload",
         "phase",
@@ -95,6 +96,7 @@ class Slot:
         self.said_at: float | None = None  # when this replica's own state of phase 0 was durable
         self.rest_since: float | None = None  # when n-f states were first there
         self.cover_since: float | None = None  # when cover was first missed
+        self.held_up_since: float | None = None  # when a state was first behind a long message
         self.cover_width = 1  # width to which this replica has spread the batch, or its own share
         self.rebuilding = 0  # fragments asked of the node, not there yet
 

@@ -12,13 +12,12 @@ from racos.core.agreement import Agreement
 from racos.core.messages import Ask
 from racos.core.nulls import Nulls
 from racos.core.outbox import ALL, Outbox
-from racos.core.peers import Peers
+from racos.core.peers import ARRIVING_SECONDS_MAX, Peers
 from racos.core.settings import Settings
 from racos.core.window import Window
 
 ASK_TRIPS = 1.5  # round trips before somebody is asked, and until the next question
 PAUSE_SECONDS_MAX = 1.0  # between two questions
-ARRIVING_SECONDS_MAX = 5.0  # of waiting for what comes by a narrow way; it may be something else
 _RELAX = 0.98  # of the pause, with each tick at which nobody need be asked
 
 
@@ -86,7 +85,7 @@ class Stuck:
     def _is_arriving(self, now: float) -> bool:
         """Whether what is missing may be on its way, in or behind a long message."""
         peers, total = self._peers, self._window.total
-        if not any(peers.is_arriving(peer, now) for peer in range(total)):
+        if not peers.arriving(now):
             return False
         return not peers.suspected(now) >> self._window.frontier % total & 1
 

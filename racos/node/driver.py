@@ -11,15 +11,26 @@ what the other replicas say, time, and the end. `racos.node.assembly` says what 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from math import inf
+from typing import TypeAlias
 
 from racos.core.config import Change
 from racos.core.effects import Chunk, Effects
 from racos.core.engine import Engine, History
 from racos.core.generations import NOWHERE, Regroup
-from racos.core.messages import AppliedRecord, Beat, Buffer, Pay, Payload, PayRecord, Probe, Vote
+from racos.core.messages import (
+    AppliedRecord,
+    Beat,
+    Buffer,
+    Message,
+    Pay,
+    Payload,
+    PayRecord,
+    Probe,
+    Vote,
+)
 from racos.core.quorum import bits
 from racos.core.read_leases import ReadLeases
 from racos.core.replica import Settings
@@ -47,6 +58,7 @@ from racos.node.requests import batch_codec
 from racos.node.requests.batcher import Proposal, Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.requests.read_barrier import WaitingReads
+from racos.node.requests.throttle import BACKLOG_SECONDS
 from racos.node.turns import DONE_WITH
 from racos.storage.log import GroupCommit
 
@@ -58,6 +70,7 @@ LAZY_FLUSH_SECONDS = 0.05  # for records that promise nothing
 SWEEP_SECONDS = 0.1
 LOG_QUEUE_BYTES_MAX = 64 << 20  # above it nothing new is proposed until the disk has caught up
 HEALING_QUEUE_BYTES_MAX = 16 << 20  # above it no fragment is healed
+Transfer: TypeAlias = wire.Behind | wire.StateRequest | wire.StateChunk
 
 
 class Driver:
@@ -65,6 +78,7 @@ class Driver:
 
     wake_at = inf  # call `turn` then, even if nothing comes
     connected = 0  # bit set of lanes
+    _amid = 0  # bit set of those from which a part of a frame has come
     _frontier = 0  # all below is decided and was handed on; the replica may know more since
     flushing = False  # a log batch is on its way to the disk
     _lazy_since: float | None = None  # when the log got what is not synced; -1: it is urgent
@@ -295,6 +309,9 @@ class Driver:
             if due > now:
                 self.wake_at = due
                 return
+            ahead = sum([each.size for each in self._in_flight.values()]) if self._in_flight else 0
+            if ahead and self.batcher.throttle.is_full(ahead):
+                return
             proposal = self.batcher.next()
             if proposal is None:
                 return
@@ -304,7 +321,7 @@ class Driver:
             self.batcher.pacing.proposed(round_, len(proposal.replies), now)
             for digest, data in self._encoder.coded(proposal.prepared):
                 self.values.cache.put(digest, data)  # for readers here, and `Values.serve`
-            self._in_flight[position] = proposal._replace(since=now)
+            self._in_flight[position] = proposal._replace(since=now, ahead=ahead)
 
     def _due(self, now: float) -> float:
         """When to propose what waits."""
@@ -392,7 +409,10 @@ class Driver:
         round_, lane = divmod(position, self.quorum.total)
         proposal = self._in_flight.pop(position, None)
         if proposal is not None:
-            self.batcher.pacing.decided(self._clock() - proposal.since)
+            seconds = self._clock() - proposal.since
+            self.batcher.pacing.decided(seconds)
+            if seconds >= BACKLOG_SECONDS or self.batcher.throttle.allowance < inf:
+                self._throttle(proposal, seconds)
             self.batcher.pacing.expect(len(proposal.replies), self.batcher.commands)
         if proposal is not None and proposal.prepared.commands:
             commands = self._encoder.bind(proposal.prepared, round_, lane)
@@ -404,6 +424,17 @@ class Driver:
         if batch.change is not None:
             self._change_configuration(position, batch.change)
         self.applier.add(self.catalog.place(position), batch.commands, None)
+
+    def _throttle(self, proposal: Proposal, seconds: float) -> None:
+        """An own batch was decided so long after its proposal. Narrow ways count only if no
+        quorum can be had without them."""
+        throttle, live = self.batcher.throttle, self.live(self._clock())
+        wide = live & ~throttle.narrow(proposal.since)
+        if wide.bit_count() < self.quorum.answers <= live.bit_count():
+            trip = self.replica.peers.trips.longest
+            throttle.held_up(proposal.ahead + proposal.size, seconds, trip)
+        elif self.batcher.waiting:
+            throttle.passed()
 
     def _change_configuration(self, position: int, change: Change | Regroup) -> None:
         if isinstance(change, Regroup):
@@ -613,12 +644,25 @@ class Driver:
         """A frame from a peer takes longer than a tick to arrive. If that were taken for silence,
         its batch would be given up, and sent again by the same narrow way."""
         if sender < self.quorum.total and sender not in self.guests.known:
+            self._amid |= 1 << sender
             self.replica.peers.hears_part(sender, self._clock())
         self.values.hears(sender)
 
-    def on_messages(self, sender: int, messages: Iterable[wire.NodeMessage]) -> bool:
+    @property
+    def is_held_up(self) -> bool:
+        """Whether a batch of its own is under way for so long that `on_backlog` is of interest."""
+        late = self._clock() - BACKLOG_SECONDS
+        return any(proposal.since <= late for proposal in self._in_flight.values())
+
+    def on_backlog(self, peer: int) -> None:
+        """What was sent to that peer has not all left this machine."""
+        self.batcher.throttle.backlog(peer, self._clock())
+
+    def on_messages(self, sender: int, messages: Sequence[wire.NodeMessage]) -> bool:
         """What a frame from a peer says; whether it is worth a turn. Otherwise the next one, which
         time brings, is early enough: an idle node mostly hears signs of life."""
+        if self._amid >> sender & 1:
+            self._on_long(sender, messages)
         is_worth_it = False
         for message in messages:
             if isinstance(message, wire.OFTEN):
@@ -644,13 +688,23 @@ class Driver:
                 self.values.serve(sender, message)
             elif isinstance(message, wire.FragmentReply):
                 self.values.reply(sender, message)
-            elif isinstance(message, wire.Behind | wire.StateRequest | wire.StateChunk):
-                self.keeper.on_message(sender, message, self._frontier)
-            elif isinstance(message, wire.Remark):
-                self._on_remark(sender, message)
             else:
-                self.replica.receive(sender, message)
+                self._on_rare(sender, message)
         return is_worth_it or self.replica.stirred
+
+    def _on_long(self, sender: int, messages: Sequence[wire.NodeMessage]) -> None:
+        """The frame of which parts have come is whole."""
+        self._amid &= ~(1 << sender)
+        is_batch = any(isinstance(message, Pay) for message in messages)
+        self.replica.peers.heard_whole(sender, self._clock(), is_batch=is_batch)
+
+    def _on_rare(self, sender: int, message: wire.Remark | Transfer | Message) -> None:
+        if isinstance(message, Transfer):
+            self.keeper.on_message(sender, message, self._frontier)
+        elif isinstance(message, wire.Remark):
+            self._on_remark(sender, message)
+        else:
+            self.replica.receive(sender, message)
 
     def _on_remark(self, sender: int, message: wire.Remark) -> None:
         if isinstance(message, wire.Hello):

@@ -573,6 +573,8 @@ class Node:
         self._timer = None
         for lane in self.mesh.amid_frames():
             self.driver.on_part(lane)
+        for lane in self.mesh.backed_up() if self.driver.is_held_up else ():
+            self.driver.on_backlog(lane)
         self._turns.tick()  # first: whatever goes wrong here, the member takes its turn
         self._pass_time()
 

@@ -21,11 +21,13 @@ _RARE = {
     "wipe": 2.0,
     "damage": 2.0,
     "replace": 2.0,
+    "narrow": 2.0,
     "away": 0.1,
 }  # times the usual interval
 _LEFT_ALONE = 0.9  # share of the losses that spare a node whose disk is lost
 _BEHIND_SLOTS = 100
 _FLIPS = 5  # of bits at once, where a disk rots
+_NARROW_SECONDS = (0.03, 0.1, 0.5, 2.0)  # that the largest value takes on a narrow link
 # Done by the network itself, or by the world (racos.sim.growing).
 _PASSIVE = ("loss", "duplicate", "reorder", "adversary", "grow")
 
@@ -116,6 +118,21 @@ class Faults:
         for ends in links:
             self._network.block(*ends)
             self._events.after(seconds, self._network.unblock, *ends)
+
+    def _narrow(self, source: random.Random) -> None:
+        """All links, or those from one node, or to it, or one."""
+        lanes = range(self.options.nodes)
+        one, other = source.choice(lanes), source.choice(lanes)
+        senders, receivers = source.choice(
+            ((lanes, lanes), ((one,), lanes), (lanes, (one,)), ((one,), (other,)))
+        )
+        links = [(a, b) for a in senders for b in receivers if a != b]
+        rate = self.options.large_bytes / source.choice(_NARROW_SECONDS)
+        seconds = source.uniform(0.2, 3.0)
+        self._trace(f"links carry {rate:.0f} bytes a second for {seconds:.3f}: {links}")
+        for ends in links:
+            self._network.narrow(*ends, rate)
+            self._events.after(seconds, self._network.narrow, *ends)
 
     def _reset(self, source: random.Random) -> None:
         if self.options.nodes > 1:

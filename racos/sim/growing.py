@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from struct import Struct
 from typing import Any, cast
@@ -224,10 +224,13 @@ class GrowingWorld(World):
         return a.peer(b.member_id) is not None and b.peer(a.member_id) is not None
 
     def _tell_up(self, whom: int, about: int) -> None:
+        self._tell(whom, about, Driver.on_up)
+
+    def _tell(self, whom: int, about: int, what: Callable[[Driver, int], None]) -> None:
         if self._are_acquainted(whom, about):
             number = self.machines[whom].peer(self.machines[about].member_id)
             assert number is not None
-            self.machines[whom].call(lambda driver: driver.on_up(number))
+            self.machines[whom].call(lambda driver: what(driver, number))
 
     def _tell_down(self, whom: int, about: int) -> None:
         number = self.machines[whom].peer(self.machines[about].member_id)

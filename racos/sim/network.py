@@ -3,19 +3,22 @@
 Two temperaments, as the options say. As TCP (no loss, duplication or reordering drawn): a link
 delivers in order and completely while its connection lasts; a dead link holds frames back until it
 is healed or reset. As datagrams: frames are lost, repeated, overtaken, and may come from a
-connection, or a life of the sender, that has ended.
+connection, or a life of the sender, that has ended. In both a link may be narrow.
 """
 
 from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
+from functools import partial
+from math import inf
 from typing import TypeAlias
 
 from racos.core.messages import Buffer
 from racos.node.peers import wire
 from racos.node.peers.wire import NodeMessage
 from racos.sim.adversary import Adversary
+from racos.sim.bottleneck import Bottleneck
 from racos.sim.events import Events
 from racos.sim.options import Options
 
@@ -32,9 +35,10 @@ _HELD_MAX = 10_000  # frames of one dead link; production's queues are shorter
 class Link:
     """One direction between two nodes."""
 
-    __slots__ = ("blocked", "busy_until", "cut_from", "held")
+    __slots__ = ("blocked", "bottleneck", "busy_until", "cut_from", "held")
 
-    def __init__(self) -> None:
+    def __init__(self, bottleneck: Bottleneck) -> None:
+        self.bottleneck = bottleneck
         self.blocked = False
         self.busy_until = 0.0  # in-order delivery: nothing arrives before this
         self.cut_from = float("inf")  # what was sent later died with the sender
@@ -50,16 +54,25 @@ class Network:
         up: Notify,
         down: Notify,
         ready: Callable[[int], bool],
+        part: Notify = lambda _whom, _about: None,
     ) -> None:
+        """`part`: a frame from there takes longer than a tick to arrive."""
         self.options = options
         self.frames = 0  # delivered
         self.lost = 0
+        self.parts = 0  # times that a node was told of one
+        self.bytes = 0  # sent
         self._events = events
         self._deliver = deliver
-        self._up, self._down, self._ready = up, down, ready
+        self._up, self._down, self._ready, self._part = up, down, ready, part
         self._source = random.Random(f"network {options.seed}")
         lanes = range(options.nodes)
-        self._links = {(a, b): Link() for a in lanes for b in lanes if a != b}
+        self._links = {
+            (a, b): Link(Bottleneck(events, options.timer, partial(self._tell_part, a, b)))
+            for a in lanes
+            for b in lanes
+            if a != b
+        }
         self._epochs = {(a, b): 0 for a in lanes for b in lanes if a < b}
         self.connected: set[tuple[int, int]] = set()  # pairs, the lower lane first
         self.calm = False  # after the heal: no more loss, duplicates or reordering
@@ -83,19 +96,30 @@ class Network:
         if _pair(sender, receiver) not in self.connected:
             return False
         frame = self._decode(header, blobs)
+        size = len(header) + sum(map(len, blobs))
+        self.bytes += size
+        bottleneck = self._links[sender, receiver].bottleneck
+        if bottleneck.is_in_the_way:
+            return bottleneck.enter(size, partial(self._carry, sender, receiver, frame))
+        self._carry(sender, receiver, frame)
+        return True
+
+    def _carry(self, sender: int, receiver: int, frame: Frame) -> None:
         if self.calm:
             self._transmit(sender, receiver, frame, self._delay())
-            return True
-        if self.adversary is not None:
+        elif self.adversary is not None:
             self._scatter(self.adversary, sender, receiver, frame)
-            return True
-        if self._loss and self._source.random() < self._loss:
+        elif self._loss and self._source.random() < self._loss:
             self.lost += 1
-            return True
-        self._transmit(sender, receiver, frame, self._delay())
-        if self._duplicate and self._source.random() < self._duplicate:
-            self._transmit(sender, receiver, frame, self._delay() * 20)
-        return True
+        else:
+            self._transmit(sender, receiver, frame, self._delay())
+            if self._duplicate and self._source.random() < self._duplicate:
+                self._transmit(sender, receiver, frame, self._delay() * 20)
+
+    def _tell_part(self, sender: int, receiver: int) -> None:
+        if not self._links[sender, receiver].blocked:
+            self.parts += 1
+            self._part(receiver, sender)
 
     def _decode(self, header: bytes, blobs: Sequence[Buffer]) -> Frame:
         total = self.options.nodes
@@ -181,7 +205,7 @@ class Network:
 
     def _drop_held(self, a: int, b: int) -> None:
         for link in (self._links[a, b], self._links[b, a]):
-            self.lost += len(link.held)
+            self.lost += len(link.held) + link.bottleneck.clear()
             link.held.clear()
 
     def died(self, lane: int, *, power: bool) -> None:
@@ -220,12 +244,22 @@ class Network:
             if epoch == self._epochs[_pair(sender, receiver)]:
                 self._transmit(sender, receiver, frame, self._delay())
 
+    def narrow(self, sender: int, receiver: int, bytes_per_second: float = inf) -> None:
+        """From now on that direction carries so much."""
+        self._links[sender, receiver].bottleneck.bytes_per_second = bytes_per_second
+
+    def backed_up(self) -> list[tuple[int, int]]:
+        """The directions in which bytes wait at a narrow place."""
+        return [ends for ends, link in self._links.items() if link.bottleneck.is_backed_up]
+
     def blocked(self) -> list[tuple[int, int]]:
         return [ends for ends, link in self._links.items() if link.blocked]
 
     def calm_down(self) -> None:
         """The bad times are over: every link works and loses nothing."""
         self.calm, self.datagrams = True, False
+        for ends in self._links:
+            self.narrow(*ends)
         for sender, receiver in self.blocked():
             self.unblock(sender, receiver)
 

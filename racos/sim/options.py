@@ -43,10 +43,11 @@ FAULTS = (
     "replace",  # a member is removed, dead or not, and one with an empty disk put in its place
     "grow",  # members come and go, and with them the number of those with a vote
     "away",  # one node after the other is dead for so long that it takes the state of another
+    "narrow",  # links carry so little for a while that frames queue up, and take many ticks each
 )
-# Drawn apart: see `_timed`, `_lossy`, `_replacing`, `_filled` and `_served`.
+# Drawn apart: see `_timed`, `_lossy`, `_replacing`, `_filled`, `_narrowed` and `_served`.
 _GROWING = 0.05  # of the seeds
-_APART = ("rot", "wipe", "damage", "replace", "full", "away", "grow")
+_APART = ("rot", "wipe", "damage", "replace", "full", "away", "grow", "narrow")
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,7 +194,7 @@ def draw(seed: int) -> Options:
     lanes = random.Random(f"lanes {seed}")
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
-    return _shared(_growing(_leased(_stored(_kind(options, source)))))
+    return _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -378,6 +379,13 @@ def _filled(options: Options) -> Options:
     if random.Random(f"full {options.seed}").random() >= 0.15:
         return options
     return replace(options, faults=(*options.faults, "full"))
+
+
+def _narrowed(options: Options) -> Options:
+    """In a part of the worlds links become narrow."""
+    if random.Random(f"narrow {options.seed}").random() >= 0.15:
+        return options
+    return replace(options, faults=(*options.faults, "narrow"))
 
 
 def _asked(options: Options) -> Options:

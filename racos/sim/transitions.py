@@ -50,6 +50,7 @@ EXPECTED = (
     "leases ended with keys",
     "expiries that came too late",
     "watches compacted",
+    "parts of frames",
     "contested",
 )
 

@@ -23,6 +23,7 @@ from racos.core.messages import Buffer, Decide, Hold, Message, Pay, State, Vote
 from racos.core.quorum import Quorum, bits
 from racos.mvcc.command import Command
 from racos.mvcc.members.commands import MemberCommand
+from racos.node.driver import Driver
 from racos.node.requests import batch_codec as batches
 from racos.sim.checks.agreement import Agreement
 from racos.sim.checks.ballots import QueueAgreement, QueueDurability
@@ -109,7 +110,13 @@ class World:
         folder = self._open_folder() if options.indexes else None
         self.machines = [self._make_machine(lane, folder) for lane in range(options.nodes)]
         self.network = Network(
-            options, self.events, self._deliver, self._tell_up, self._tell_down, self._is_ready
+            options,
+            self.events,
+            self._deliver,
+            self._tell_up,
+            self._tell_down,
+            self._is_ready,
+            self._tell_part,
         )
         self.clients: list[Client] = [
             Client(number, options, self.events, self.machines, self.record)
@@ -152,11 +159,15 @@ class World:
                     self._files.callback(machine.close)
             return self._run()
 
-    def _run(self) -> Outcomes:
+    def begin(self) -> None:
+        """Start the machines; all else happens as `events` are run."""
         self._say(f"seed {self.options.seed} {self.options.text()}")
         for machine in self.machines:
             machine.start()
         self.events.after(_LOOK_SECONDS, self._look)
+
+    def _run(self) -> Outcomes:
+        self.begin()
         while self.events.now < self.options.seconds and not self._is_enough():
             self._run_until(self.events.now + 0.1)
         core = self._heal()
@@ -298,6 +309,7 @@ class World:
         outcomes.counts["epochs"] = len(self.lanes.configs) - 1
         outcomes.counts["runs with epochs"] = len(self.lanes.configs) > 1
         outcomes.counts["frames lost"] = self.network.lost
+        outcomes.counts["parts of frames"] = self.network.parts
         outcomes.counts["digests compared"] = self.digests.compared
         outcomes.counts["records replayed"] = self.durability.replayed_records
         streams = [stream for watcher in self.watchers for stream in watcher.streams]
@@ -337,6 +349,14 @@ class World:
     def _tell_down(self, whom: int, about: int) -> None:
         self.machines[whom].call(lambda driver: driver.on_down(about))
 
+    def _tell_part(self, whom: int, about: int) -> None:
+        self._tell(whom, about, Driver.on_part)
+
+    def _tell(self, whom: int, about: int, what: Callable[[Driver, int], None]) -> None:
+        """What the mesh would know of a connection."""
+        if self._are_acquainted(whom, about):
+            self.machines[whom].call(lambda driver: what(driver, about))
+
     def _restart_in(self, lane: int, delay: float) -> None:
         self.events.after(delay, self._restart, lane)
 
@@ -354,6 +374,8 @@ class World:
             if machine.driver is not None:
                 self.bounds.look(machine.lane, machine.driver)
                 self.lanes.look(machine.lane, machine.driver.replica.configs.known)
+        for sender, receiver in self.network.backed_up():
+            self._tell(sender, receiver, Driver.on_backlog)
         self.events.after(_LOOK_SECONDS, self._look)
 
     # -- what the machines show (machine.Observer) -----------------------------------------------

@@ -51,6 +51,7 @@ _KEEPALIVE_IDLE_SECONDS = 2
 _KEEPALIVE_INTERVAL_SECONDS = 1
 _KEEPALIVE_PROBES = 3
 _INFO_RTT_AT = 68  # offset of tcpi_rtt, microseconds, in Linux's struct tcp_info
+_INFO_UNSENT_AT = 144  # tcpi_notsent_bytes
 
 
 class SameNetwork(OSError):
@@ -134,14 +135,23 @@ class Outgoing(_Connection):
         with suppress(OSError):  # it is closed
             known.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, longest)
 
+    def has_backlog(self) -> bool:
+        """Whether bytes wait for the network, in this process or in the kernel."""
+        return self.transport.get_write_buffer_size() > 0 or bool(self._info(_INFO_UNSENT_AT))
+
     def round_trip(self) -> float | None:
         """Seconds until the peer's kernel acknowledges, smoothed; None if that is not known."""
+        microseconds = self._info(_INFO_RTT_AT)
+        return None if microseconds is None else microseconds / 1e6
+
+    def _info(self, at: int) -> int | None:
+        """A field of four bytes in the kernel's `tcp_info`; 0 if it is too old to have it."""
         known = self.transport.get_extra_info("socket")
         try:
-            info = known.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _INFO_RTT_AT + 4)
+            info = known.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, at + 4)
         except OSError:
             return None
-        return int.from_bytes(info[_INFO_RTT_AT:], sys.byteorder) / 1e6
+        return int.from_bytes(info[at:], sys.byteorder)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.shaken.done():

@@ -271,6 +271,14 @@ class Mesh:
         """Lanes from which only a part of one frame has come since the last call."""
         return [lane for lane, peer in self._peers.items() if peer.is_amid_frame()]
 
+    def backed_up(self) -> list[int]:
+        """Lanes for which bytes wait for the network."""
+        return [
+            lane
+            for lane, peer in self._peers.items()
+            if any(way.has_backlog() for way in peer.outgoing.values())
+        ]
+
     def dismiss(self, removed: Iterable[int]) -> None:
         """These have left the cluster, and are told so when they come."""
         self._removed[:] = removed

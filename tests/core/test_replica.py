@@ -306,6 +306,6 @@ def test_a_long_message_of_another_keeps_nobody_waiting_for_a_silent_owner() -> 
 def test_nothing_is_arriving_from_one_that_dies_in_the_middle_of_a_message() -> None:
     replica = make()
     replica.peers.hears_part(1, replica.now)
-    assert replica.peers.is_arriving(1, replica.now)
+    assert replica.peers.arriving(replica.now) == 0b10
     replica.peer_down(1)
-    assert not replica.peers.is_arriving(1, replica.now)
+    assert not replica.peers.arriving(replica.now)

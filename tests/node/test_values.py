@@ -85,7 +85,7 @@ def test_a_peer_of_which_one_long_frame_is_coming_is_neither_suspected_nor_asked
         driver.on_part(1)
         cluster.run(0.1)
     assert asked.count(1) == 1
-    assert driver.replica.peers.is_arriving(1, cluster.now)
+    assert driver.replica.peers.arriving(cluster.now) == 0b10
 
 
 def test_who_joins_a_fetch_has_a_deadline_of_its_own() -> None:

@@ -13,6 +13,7 @@ from racos.core.messages import UNSURE, Ask, State, Vote
 from racos.mvcc.command import Put
 from racos.mvcc.store import Store
 from racos.node.peers import wire
+from racos.node.peers.wire import FragmentReply
 from racos.node.requests.applier import Applier
 from racos.sim.adversary import Adversary
 from racos.sim.campaign import (
@@ -124,6 +125,7 @@ class Ends:
             lambda whom, about: self.told.append(("up", whom, about)),
             lambda whom, about: self.told.append(("down", whom, about)),
             lambda _lane: True,
+            lambda whom, about: self.told.append(("part", whom, about)),
         )
         self.run(0.01)
 
@@ -165,6 +167,30 @@ def test_a_reset_loses_what_was_under_way_and_tells_both() -> None:
     assert ends.got == []
     assert ends.told[:2] == [("down", 1, 0), ("down", 0, 1)]
     assert ("up", 0, 1) in ends.told
+
+
+def test_a_narrow_link_takes_its_time_and_keeps_the_order() -> None:
+    ends = Ends()
+    ends.told.clear()
+    ends.network.narrow(0, 1, 10_000)
+    ends.network.send(0, 1, *wire.encode([FragmentReply(1, {0: bytes(5000)})]))
+    ends.send(1)
+    ends.run(0.49)
+    assert (ends.got, ends.told) == ([], [("part", 1, 0)] * 24)
+    assert ends.network.backed_up() == [(0, 1)]
+    ends.run(0.03)
+    assert [type(frame[0]) is FragmentReply for *_, frame in ends.got] == [True, False]
+    assert ends.network.backed_up() == []
+
+
+def test_what_waits_at_a_narrow_link_is_lost_with_its_connection() -> None:
+    ends = Ends()
+    ends.network.narrow(0, 1, 1)
+    ends.send(3)
+    ends.network.reset(0, 1)
+    ends.network.calm_down()
+    ends.run(1.0)
+    assert (ends.got, ends.network.lost) == ([], 3)
 
 
 def test_datagrams_are_lost_and_repeated_as_often_as_asked() -> None:

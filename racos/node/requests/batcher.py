@@ -16,6 +16,7 @@ from racos.errors import RequestTimedOut, TooManyRequests
 from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
 from racos.node.requests.batch_codec import BatchEncoder, Prepared
 from racos.node.requests.pacing import Pacing, Patience
+from racos.node.requests.throttle import Throttle
 
 # A member that is further behind than so many rounds proposes nothing, as nobody would be answered
 # before it has caught up, and it has that to do first. It begins again when it is as near as that.
@@ -82,7 +83,9 @@ class Proposal(NamedTuple):
     prepared: Prepared
     replies: Sequence[Reply]  # one for each command: `Replies` stand there as often as they count
     deadline: float
+    size: int = 0  # bytes, roughly
     since: float = 0.0  # when it was proposed
+    ahead: int = 0  # bytes of the own batches that were in flight then
 
     def fail(self, error: Exception) -> None:
         """Tell all who still wait."""
@@ -98,6 +101,7 @@ class Batcher:
         "limits",
         "pacing",
         "ready",
+        "throttle",
         "waiting",
         "waiting_bytes",
     )
@@ -107,6 +111,7 @@ class Batcher:
         self.commands = 0  # that wait
         self.waiting_bytes = 0
         self.pacing = Pacing(limits.patience)
+        self.throttle = Throttle(limits.in_flight, limits.batch_bytes)
         self._encoder = encoder
         self._is_behind = False
         self.waiting: deque[Pending] = deque()
@@ -178,7 +183,8 @@ class Batcher:
         replies: list[Reply] = []
         size, deadline = 0, inf
         waiting, limits = self.waiting, self.limits
-        while waiting and len(commands) < limits.batch_commands and size < limits.batch_bytes:
+        room = self.throttle.batch_bytes
+        while waiting and len(commands) < limits.batch_commands and size < room:
             command, reply, its_size, its_deadline = waiting.popleft()
             if not isinstance(command, list):
                 self.commands -= 1
@@ -190,7 +196,7 @@ class Batcher:
             elif (
                 cast(Replies, reply).is_whole
                 and len(commands) + len(command) <= limits.batch_commands
-                and size + its_size <= limits.batch_bytes
+                and size + its_size <= room
             ):
                 self.commands -= len(command)
                 self.waiting_bytes -= its_size
@@ -202,7 +208,9 @@ class Batcher:
             size += its_size
             if its_deadline < deadline:
                 deadline = its_deadline
-        return Proposal(self._encoder.prepare(commands), replies, deadline) if commands else None
+        if not commands:
+            return None
+        return Proposal(self._encoder.prepare(commands), replies, deadline, size)
 
     def _still_wanted(self, proposal: Proposal) -> Proposal | None:
         """The batch without commands whose callers have gone, or were told that it failed: these

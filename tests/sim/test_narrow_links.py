@@ -1,0 +1,141 @@
+"""Clusters whose links carry less than their clients want: what they carry is work, once."""
+
+from __future__ import annotations
+
+import random
+from concurrent.futures import Future
+from dataclasses import replace
+from itertools import permutations
+from math import inf
+
+import pytest
+
+from racos.mvcc.command import Put, Range
+from racos.sim.options import Options
+from racos.sim.world import World
+
+pytestmark = pytest.mark.slow
+
+RATE = 125_000  # bytes a second, of a narrow link
+LONG = 100_000  # a half of such a value takes 0.4 s there: longer than any patience
+CALM = Options(1, clients=0, watchers=0, rounds_max=128, request_seconds=7.0, cache_bytes=8 << 20)
+
+
+class Load:
+    """A world without faults, and clients that put one value after the other."""
+
+    def __init__(self, nodes=3, **options):
+        faults = nodes // 2
+        shape = {"nodes": nodes, "faults_max": faults, "data": nodes - faults}
+        self.world = World(replace(CALM, **shape, **options))
+        self.world.late.wrote = lambda *_: None  # it knows only the world's own clients
+        self.events, self.network = self.world.events, self.world.network
+        self.waits, self.failed, self.bytes = [], 0, 0
+        self._source = random.Random(1)
+        self.world.begin()
+        self.run(1.0)
+
+    def run(self, seconds):
+        self.events.run(self.events.now + seconds)
+
+    def narrow(self, rate=RATE, *, around=None):
+        for ends in permutations(range(len(self.world.machines)), 2):
+            if around is None or around in ends:
+                self.network.narrow(*ends, rate)
+
+    def put(self, lane, key, size):
+        put, reply = Put(key, self._source.randbytes(size)), Future()
+        self.world.machines[lane].call(lambda driver: driver.submit(put, reply))
+        return reply
+
+    def keep_putting(self, lane, size, pause=0.001):
+        began = self.events.now
+
+        def done(reply):
+            self.waits.append(self.events.now - began)
+            self.failed += reply.exception() is not None
+            self.bytes += size if reply.exception() is None else 0
+            self.events.after(pause, self.keep_putting, lane, size, pause)
+
+        self.put(lane, b"key", size).add_done_callback(done)
+
+    def rate(self, seconds):
+        """Bytes a second that are written from now on."""
+        before = self.bytes
+        self.run(seconds)
+        return (self.bytes - before) / seconds
+
+
+@pytest.mark.parametrize(
+    ("nodes", "writers", "clients", "size", "share"),
+    [
+        (3, 1, 8, LONG, 0.9),
+        (3, 3, 9, LONG, 0.45),
+        (5, 5, 10, LONG, 0.45),
+        (3, 3, 60, 20_000, 0.45),
+    ],
+)
+def test_links_carry_values_and_little_else(nodes, writers, clients, size, share):
+    load = Load(nodes)
+    load.narrow()
+    for number in range(clients):
+        load.events.after(number / 1000, load.keep_putting, number % writers, size)
+    load.run(4.0)
+    data, sent = nodes - nodes // 2, load.network.bytes
+    rate = load.rate(6.0)
+    assert load.failed == 0
+    assert rate > share * RATE * data * writers
+    assert (load.network.bytes - sent) / 6.0 < 1.3 * rate * (nodes - 1) / data
+
+
+@pytest.mark.parametrize(("clients", "size", "wait"), [(100, 4000, 0.15), (8, LONG, 0.5)])
+def test_a_small_put_of_another_member_waits_for_little_of_a_long_queue(clients, size, wait):
+    load = Load()
+    load.narrow()
+    for number in range(clients):
+        load.events.after(number / 1000, load.keep_putting, 0, size)
+    load.run(4.0)
+    for _ in range(10):
+        reply = load.put(1, b"small", 10)
+        load.run(wait)
+        assert reply.done()
+
+
+def test_all_is_as_before_once_the_network_is_wide_again():
+    def rate_after(first):
+        load = Load(sync=0.02)
+        load.narrow(first)
+        for _ in range(8):
+            load.keep_putting(0, 20_000, pause=0.02)
+        load.run(1.5)
+        load.narrow(inf)
+        load.run(1.0)
+        return load.rate(0.5)
+
+    assert rate_after(RATE) > 0.8 * rate_after(inf)
+
+
+@pytest.mark.parametrize("slowness", [{"sync": 0.15}, {"delay": 0.1}])
+def test_slow_disks_and_distance_hold_nothing_back_even_with_one_narrow_member(slowness):
+    load = Load(**slowness)
+    load.narrow(around=2)
+    for _ in range(20):
+        load.keep_putting(0, 20_000)
+    load.run(3.0)
+    assert load.rate(3.0) > 20 * 20_000  # each client is answered once a second at least
+
+
+def test_writes_do_not_wait_for_a_narrow_member_that_only_answers_questions():
+    load = Load()
+    for number in range(20):
+        load.put(2, b"value %d" % number, LONG)
+        load.run(0.02)
+    load.narrow(around=2)
+    load.keep_putting(0, 10, pause=0.05)
+    reader = load.world.machines[0]
+    values = [kv.value for kv in reader.driver.store.range(Range(b"value", b"valuf")).kvs]
+    reader.call(lambda driver: driver.load(values, lambda _: None))
+    load.run(4.0)
+    assert (2, 0) in load.network.backed_up()
+    assert len(load.waits) > 30
+    assert max(load.waits) < 0.6
