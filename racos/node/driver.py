@@ -786,7 +786,7 @@ class Driver:
         self.leases.sweep(now)
         for proposal in self._in_flight.values():
             if proposal.deadline <= now:
-                proposal.fail(RequestTimedOut())
+                proposal.expire(now)
         self._reads.expire(now)
         self.replica.barrier.drop(self._reads.__contains__)
 

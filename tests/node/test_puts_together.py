@@ -5,7 +5,7 @@ import pytest
 from cluster.spec import lay_out
 from racos.erasure.codec import Codec
 from racos.errors import NotForLearner, RequestTimedOut, ServerStopped, TooManyRequests, Unavailable
-from racos.mvcc.command import DeleteRange, LeaseGrant, Put, PutResult, Range
+from racos.mvcc.command import DeleteRange, LeaseGrant, LeaseRenew, Put, PutResult, Range
 from racos.node.node import Node
 from racos.node.requests.batch_codec import BatchEncoder
 from racos.node.requests.batcher import Batcher, Limits
@@ -54,6 +54,19 @@ def keys_of(proposal):
 
 def batcher_with(**limits):
     return Batcher(BatchEncoder(Codec(2, 3), 64), Limits(**limits))
+
+
+def test_renewals_pass_a_full_queue_and_keep_nobody_in_it_beyond_the_deadline():
+    batcher = batcher_with(batch_commands=2, waiting_commands=2, request_seconds=7.0)
+    together, renewal = Together(2), Outcome()
+    batcher.add_all(puts(b"ab"), together, 0.0)
+    batcher.add(LeaseRenew((5,)), renewal, 3.0)
+    batcher.expire(7.0)
+    assert together.done()
+    assert not renewal.done()
+    assert len(batcher) == 1
+    batcher.expire(10.0)
+    assert isinstance(renewal.error, RequestTimedOut)
 
 
 def revisions(cluster, lane=0):

@@ -10,7 +10,7 @@ from math import inf
 
 import pytest
 
-from racos.mvcc.command import Put, Range
+from racos.mvcc.command import LeaseGrant, Put, Range
 from racos.sim.options import Options
 from racos.sim.world import World
 
@@ -139,3 +139,31 @@ def test_writes_do_not_wait_for_a_narrow_member_that_only_answers_questions():
     assert (2, 0) in load.network.backed_up()
     assert len(load.waits) > 30
     assert max(load.waits) < 0.6
+
+
+def test_a_lease_is_kept_alive_while_writes_of_others_wait_for_longer_than_it_lasts():
+    load = Load()
+    machine = load.world.machines[0]
+    machine.call(lambda driver: driver.submit(LeaseGrant(7, 3), Future()))
+    load.narrow()
+    load.put(0, b"first", LONG)
+    load.run(0.5)
+    for _ in range(30):
+        load.keep_putting(0, LONG)
+    for _ in range(8):
+        ttl = Future()
+        machine.call(lambda driver, ttl=ttl: driver.leases.keep_alive(7, ttl))
+        load.run(1.0)
+        assert ttl.result(timeout=0) == 3
+    assert load.failed > 0
+    assert max(load.waits) < 7.5
+
+
+def test_with_more_writes_than_can_pass_in_time_those_that_pass_are_in_time():
+    load = Load()
+    load.narrow()
+    for number in range(40):
+        load.events.after(number / 5, load.keep_putting, 0, LONG)
+    load.run(12.0)
+    assert load.rate(8.0) > 0.8 * 2 * RATE
+    assert load.failed > 0

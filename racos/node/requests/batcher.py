@@ -22,6 +22,7 @@ from racos.node.requests.throttle import Throttle
 # before it has caught up, and it has that to do first. It begins again when it is as near as that.
 BEHIND_ROUNDS = 32
 NEAR_ROUNDS = 8
+_LATE_BATCHES = 2.5  # as long as so many take may pass until what is first in line is answered
 _PUT_BYTES = 32  # besides key and value
 
 
@@ -82,8 +83,9 @@ class Proposal(NamedTuple):
 
     prepared: Prepared
     replies: Sequence[Reply]  # one for each command: `Replies` stand there as often as they count
-    deadline: float
+    deadline: float  # the earliest
     size: int = 0  # bytes, roughly
+    last_deadline: float = 0.0
     since: float = 0.0  # when it was proposed
     ahead: int = 0  # bytes of the own batches that were in flight then
 
@@ -91,6 +93,15 @@ class Proposal(NamedTuple):
         """Tell all who still wait."""
         for reply in self.replies:
             _fail(reply, error)
+
+    def expire(self, now: float) -> None:
+        """Its deadline has passed; not that of renewals, if they have passed a long queue."""
+        if self.last_deadline <= now:
+            self.fail(RequestTimedOut())
+            return
+        for command, reply in zip(self.prepared.commands, self.replies, strict=True):
+            if type(command) is not LeaseRenew:
+                _fail(reply, RequestTimedOut())
 
 
 class Batcher:
@@ -130,9 +141,14 @@ class Batcher:
         self._is_behind = rounds > (NEAR_ROUNDS if self._is_behind else BEHIND_ROUNDS)
 
     def add(self, command: Command, reply: Reply, now: float) -> None:
-        """Queue a command; a full queue is refused at once."""
+        """Queue a command; a full queue is refused at once. Renewals, which `Leases` bounds, pass
+        a queue that is longer than a batch: else one who writes much would end others' sessions."""
         limits = self.limits
-        if self.commands >= limits.waiting_commands or self.waiting_bytes >= limits.waiting_bytes:
+        passes = type(command) is LeaseRenew and self._is_long()
+        is_full = (
+            self.commands >= limits.waiting_commands or self.waiting_bytes >= limits.waiting_bytes
+        )
+        if is_full and not passes:
             reply.set_exception(TooManyRequests("etcdserver: too many requests"))
             return
         size = size_of(command)
@@ -141,7 +157,14 @@ class Batcher:
         self.commands += 1
         self.waiting_bytes += size
         fields = command, reply, size, now + limits.request_seconds
-        self.waiting.append(tuple.__new__(Pending, fields))  # without a call of Python
+        join = self.waiting.appendleft if passes else self.waiting.append
+        join(tuple.__new__(Pending, fields))  # without a call of Python
+
+    def _is_long(self) -> bool:
+        return (
+            self.waiting_bytes >= self.throttle.batch_bytes
+            or self.commands >= self.limits.batch_commands
+        )
 
     def add_all(self, puts: list[Put], replies: Replies, now: float) -> None:
         """As `add`, of each."""
@@ -181,7 +204,7 @@ class Batcher:
                 return proposal
         commands: list[Command] = []
         replies: list[Reply] = []
-        size, deadline = 0, inf
+        size, deadline, last = 0, inf, 0.0
         waiting, limits = self.waiting, self.limits
         room = self.throttle.batch_bytes
         while waiting and len(commands) < limits.batch_commands and size < room:
@@ -208,9 +231,11 @@ class Batcher:
             size += its_size
             if its_deadline < deadline:
                 deadline = its_deadline
+            if its_deadline > last:
+                last = its_deadline
         if not commands:
             return None
-        return Proposal(self._encoder.prepare(commands), replies, deadline, size)
+        return Proposal(self._encoder.prepare(commands), replies, deadline, size, last)
 
     def _still_wanted(self, proposal: Proposal) -> Proposal | None:
         """The batch without commands whose callers have gone, or were told that it failed: these
@@ -227,16 +252,25 @@ class Batcher:
         return proposal._replace(prepared=prepared, replies=[reply for _, reply in wanted])
 
     def expire(self, now: float) -> None:
-        """Answer commands that waited too long; none of them will be proposed, or again."""
+        """Answer commands that waited too long; none of them will be proposed, or again. Where
+        the network is too narrow for all, so are those that would be late: they would use it up."""
         for proposal in self.ready:
             if proposal.deadline <= now:
-                proposal.fail(RequestTimedOut())
-        while self.waiting and self.waiting[0].deadline <= now:
-            pending = self.waiting.popleft()
+                proposal.expire(now)
+        if self.throttle.allowance < inf:
+            now += min(_LATE_BATCHES * self.pacing.seconds, self.limits.request_seconds / 2)
+        passed: list[Pending] = []  # renewals, which may be younger than what is behind them
+        waiting = self.waiting
+        while waiting and (waiting[0].deadline <= now or type(waiting[0].command) is LeaseRenew):
+            pending = waiting.popleft()
+            if pending.deadline > now:
+                passed.append(pending)
+                continue
             self.commands -= _count(pending)
             self.waiting_bytes -= pending.size
             if not pending.reply.done():
                 pending.reply.set_exception(RequestTimedOut())
+        waiting.extendleft(reversed(passed))
 
     def inherit(self, other: Batcher) -> None:
         """Go on with what waits in another one. Batches that were ready are made anew: they may be

@@ -116,6 +116,11 @@ class Pacing:
         """So long after its proposal a batch of the own lane was decided."""
         self._seconds += _SMOOTHING * (seconds - self._seconds)
 
+    @property
+    def seconds(self) -> float:
+        """From a proposal to its decision, lately."""
+        return self._seconds
+
     def expect(self, answered: int, waiting: int) -> None:
         """So many clients of the own lane get their answers, while so many commands wait."""
         self._expected = max(self._expected, waiting) + answered
