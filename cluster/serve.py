@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 from racos.node.settings.flags import Ask, Asked, ConfigError, help_text, read
 
@@ -22,17 +24,28 @@ def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, vers
     # without loading the server.
     try:
         given = read(argv, environ)
-        from racos.node.settings.config import configure
-
+        with _uncollected():
+            from racos.node.settings.config import configure
         config = configure(given)
     except Asked as asked:
         print(version if asked.ask is Ask.VERSION else help_text(program))
         return 0
     except ConfigError as error:
         return _refuse(program, str(error))
-    from etcdshim.server import run
-
+    with _uncollected():
+        from etcdshim.server import run
     return run(config, program=program)
+
+
+@contextmanager
+def _uncollected() -> Iterator[None]:
+    """Imports make hardly any garbage; to look for it meanwhile takes a tenth of a start."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _open_streams() -> None:
