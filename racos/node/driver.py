@@ -655,7 +655,7 @@ class Driver:
         return any(proposal.since <= late for proposal in self._in_flight.values())
 
     def on_backlog(self, peer: int) -> None:
-        """What was sent to that peer has not all left this machine."""
+        """What was sent to that peer waits for the network."""
         self.batcher.throttle.backlog(peer, self._clock())
 
     def on_messages(self, sender: int, messages: Sequence[wire.NodeMessage]) -> bool:

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from struct import Struct
 from typing import NamedTuple, cast
 
 from racos.transport.frame import Decoder, Frame, FrameError, encode
@@ -50,8 +50,9 @@ _UNACKNOWLEDGED_MS_OF_TWO = (1000, 2000)
 _KEEPALIVE_IDLE_SECONDS = 2
 _KEEPALIVE_INTERVAL_SECONDS = 1
 _KEEPALIVE_PROBES = 3
-_INFO_RTT_AT = 68  # offset of tcpi_rtt, microseconds, in Linux's struct tcp_info
-_INFO_UNSENT_AT = 144  # tcpi_notsent_bytes
+# Of Linux's struct tcp_info: rtt, in microseconds; snd_mss, unacked, notsent_bytes and snd_wnd.
+_INFO_RTT = Struct("=68xI")
+_INFO_BACKLOG = Struct("=16xI4xI116xI80xI")
 
 
 class SameNetwork(OSError):
@@ -136,22 +137,24 @@ class Outgoing(_Connection):
             known.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, longest)
 
     def has_backlog(self) -> bool:
-        """Whether bytes wait for the network, in this process or in the kernel."""
-        return self.transport.get_write_buffer_size() > 0 or bool(self._info(_INFO_UNSENT_AT))
+        """Whether bytes wait for the network: they are not sent though the peer has room for
+        them. If it has none, it is only too busy to read."""
+        segment, unacknowledged, unsent, window = self._info(_INFO_BACKLOG) or (0, 0, 0, 0)
+        return unsent > 0 and window > (unacknowledged + 1) * segment
 
     def round_trip(self) -> float | None:
         """Seconds until the peer's kernel acknowledges, smoothed; None if that is not known."""
-        microseconds = self._info(_INFO_RTT_AT)
-        return None if microseconds is None else microseconds / 1e6
+        info = self._info(_INFO_RTT)
+        return info[0] / 1e6 if info else None
 
-    def _info(self, at: int) -> int | None:
-        """A field of four bytes in the kernel's `tcp_info`; 0 if it is too old to have it."""
+    def _info(self, fields: Struct) -> tuple[int, ...]:
+        """Of the kernel's `tcp_info`; none if it is closed, or the kernel too old to have them."""
         known = self.transport.get_extra_info("socket")
         try:
-            info = known.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, at + 4)
+            info = known.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, fields.size)
         except OSError:
-            return None
-        return int.from_bytes(info[at:], sys.byteorder)
+            return ()
+        return fields.unpack(info) if len(info) == fields.size else ()
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.shaken.done():

@@ -43,6 +43,7 @@ def test_values_that_take_a_second_on_the_way_are_written_and_read() -> None:
         with channel(cluster.endpoint("n2")) as to:
             found = in_time(KVStub(to).Range, pb.RangeRequest(key=b"0", range_end=b":"))
         assert [kv.value for kv in found.kvs] == [put.value for put in puts]
-        figures = cluster._figures("n1").items()
-        sent = sum(each for name, each in figures if "peer_sent_bytes" in name)
+        figures = cluster._figures("n1")
+        sent = sum(each for name, each in figures.items() if "peer_sent_bytes" in name)
+    assert figures["racos_batches_held_up_total"] > 0
     assert_time(sent / len(VALUE) / len(KEYS), 6, "bytes sent for each byte")

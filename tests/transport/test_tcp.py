@@ -300,17 +300,15 @@ async def test_the_queue_to_a_peer_that_does_not_read_is_bounded(cluster: Cluste
     await loop.sock_sendall(connection, b"".join(encode(own.welcome(0))))
     await first.wait_up(1)
     blob = bytes(100_000)
-    sent, in_kernel = 0, False
-    assert first.mesh.backed_up() == []
+    sent = 0
     while first.mesh.send(1, b"x", [blob]):
         sent += 1
-        in_kernel |= first.mesh.backed_up() == [1] and not first.peer(1).queued_bytes
         assert first.peer(1).queued_bytes <= 1 << 20
         assert sent < 1000
         await asyncio.sleep(0)
     assert first.peer(1).queued_bytes > (1 << 20) - 2 * len(blob)
     assert first.peer(1).frames_dropped == 1
-    assert in_kernel, "a backlog is noticed before the socket is full"
+    assert first.mesh.backed_up() == [], "it is not the network that they wait for"
     assert not first.mesh.send(1, b"x", [bytes(2 << 20)])
     connection.close()
     deaf.close()

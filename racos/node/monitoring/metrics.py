@@ -116,6 +116,10 @@ def _counters(figures: Statistics) -> Iterator[Metric]:
             "Questions to the others that reads did without, thanks to leases.",
             figures.questions_spared,
         ),
+        "racos_batches_held_up": (
+            "Batches of this member that waited for the network; later writes are held back then.",
+            figures.batches_held_up,
+        ),
         "racos_log_syncs": ("Group commits of the log.", figures.synced_batches),
         "racos_log_written_bytes": ("Bytes of records written.", figures.written_bytes),
     }

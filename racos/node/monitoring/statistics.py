@@ -48,6 +48,7 @@ class Statistics(NamedTuple):
     silence: Progress | None  # of a member that has lost its memory, until it takes part again
     reads_locally: bool  # linearizable reads ask nobody just now
     questions_spared: int  # by such reads; those that come together would share one
+    batches_held_up: int  # by the network
 
 
 def collect(
@@ -88,4 +89,5 @@ def collect(
         silence=driver.silence.progress if driver.silence is not None else None,
         reads_locally=read_leases is not None and read_leases.all_run,
         questions_spared=read_leases.local_reads if read_leases is not None else 0,
+        batches_held_up=driver.batcher.throttle.held,
     )

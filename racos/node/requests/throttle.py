@@ -23,12 +23,20 @@ _FULL: Final = 0.9  # two batches of about half of it
 class Throttle:
     """Times in seconds."""
 
-    __slots__ = ("_backlog_at", "_batch_bytes_max", "_bytes_max", "allowance", "batch_bytes")
+    __slots__ = (
+        "_backlog_at",
+        "_batch_bytes_max",
+        "_bytes_max",
+        "allowance",
+        "batch_bytes",
+        "held",
+    )
 
     def __init__(self, batches: int, batch_bytes: int) -> None:
         """So many batches of that size are under way at most without it."""
         self.allowance = inf  # bytes
         self.batch_bytes = self._batch_bytes_max = batch_bytes  # with so many a batch is full
+        self.held = 0  # batches that the network has held up
         self._bytes_max = batches * batch_bytes
         self._backlog_at: dict[int, float] = {}  # by peer
 
@@ -46,6 +54,7 @@ class Throttle:
 
     def held_up(self, size: int, seconds: float, trip: float) -> None:
         """So many bytes took so long because of the network, on which a word takes a `trip`."""
+        self.held += 1
         self._allow(max(size * (QUEUE_SECONDS + trip) / seconds, BYTES_MIN))
 
     def passed(self) -> None:
