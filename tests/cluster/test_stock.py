@@ -73,7 +73,10 @@ def test_a_named_binary_must_exist(tmp_path: Path) -> None:
 
 def test_etcd_is_found_beside_this_python(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert Path(find_program("etcd")).name == "etcd"
+    found = Path(find_program("etcd"))
+    assert found.name == "etcd"
+    with found.open("rb") as program:
+        assert program.read(2) != b"#!"  # the package's launcher costs a Python at each start
     with pytest.raises(NotFound, match="nosuch is neither on PATH nor in"):
         find_program("nosuch")
 
