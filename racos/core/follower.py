@@ -102,7 +102,7 @@ class Follower:
             # There was something new: there may be more by now, before a beat tells of it.
             self._sends.append((self._source, Ask(self.window.frontier)))
             self._source, self._asked_at = None, now
-        elif now - self._asked_at >= ASK_SECONDS:
+        elif now - self._asked_at >= ASK_SECONDS and not self._is_told(now):
             self._ask()
         if now - self._beat_at >= self.settings.beat_every:
             self._beat_at = now
@@ -110,10 +110,20 @@ class Follower:
             beat = Beat(self.highest_round, self.window.frontier, 0, epoch, back=False)
             self._sends.append((ALL, beat))
 
-    def _ask(self) -> None:
-        """The one that is furthest ahead, for what comes next."""
+    def _is_told(self, now: float) -> bool:
+        return self.peers.is_telling(self.window.frontier, self._asked_at, now)
+
+    def _ahead(self) -> int | None:
+        """The one that is furthest ahead of this member, if any is."""
         best = self.peers.most_advanced()
         if best is not None and self.peers.frontiers[best] > self.window.frontier:
+            return best
+        return None
+
+    def _ask(self) -> None:
+        """For what comes next."""
+        best = self._ahead()
+        if best is not None:
             self._asked_at = self._now
             self._sends.append((best, Ask(self.window.frontier)))
 
@@ -127,7 +137,7 @@ class Follower:
         """Only beats say something to it: how far the others are."""
         self.peers.heard(sender, self._now)
         if isinstance(message, Beat):
-            was_equal = self.peers.frontiers[sender] <= self.window.frontier
+            was_equal = self._ahead() is None  # or else somebody has been asked
             self.peers.beat(sender, message, self._now)
             self.highest_round = max(self.highest_round, message.round)
             if was_equal:

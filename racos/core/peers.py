@@ -21,6 +21,7 @@ PENALTY_SECONDS_MAX = 8.0
 BEHIND_WINDOWS = 2  # more than one, as beats tell of a frontier that has moved on since
 LAPS_MAX = 4  # one that always lags must get its lane back all the same
 ARRIVING_SECONDS_MAX = 5.0  # of waiting for what comes by a narrow way; it may be something else
+ANSWER_SECONDS_MAX = 60.0  # likewise for an answer, where nothing else waits: 2 MiB at 0.3 Mbit/s
 LOGGED_SECONDS = 0.25  # by then a replica's log has what it applied (racos.core.noting)
 
 
@@ -120,6 +121,15 @@ class Peers:
         since = now - self.suspect_after
         amid = sum([1 << peer for peer, at in enumerate(self._part_at) if at > since])
         return amid & ~self._answering
+
+    def is_telling(self, frontier: int, asked_at: float, now: float) -> bool:
+        """Whether the history from `frontier` on, asked for at that time, may be arriving. Each
+        further question would put a copy of it on the same narrow way."""
+        if now - asked_at >= ANSWER_SECONDS_MAX:
+            return False
+        since = now - self.suspect_after
+        pairs = zip(self._part_at, self.frontiers, strict=True)
+        return any(at > since and theirs > frontier for at, theirs in pairs)
 
     def beat(self, peer: int, beat: Beat, now: float) -> None:
         """Its regular sign of life came: what it says, and how regular these are."""

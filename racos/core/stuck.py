@@ -27,6 +27,7 @@ class Stuck:
     __slots__ = (
         "_agreement",
         "_asked_at",
+        "_asked_for",
         "_at",
         "_first_asked_at",
         "_nulls",
@@ -56,6 +57,7 @@ class Stuck:
         self._outbox = outbox
         self._at = -1  # the frontier that was looked at
         self._since = self._asked_at = now
+        self._asked_for = -1  # the frontier then
         self._first_asked_at: float | None = None  # since something new came
         self._pause = settings.ask_every  # between two questions
 
@@ -90,14 +92,18 @@ class Stuck:
         return not peers.suspected(now) >> self._window.frontier % total & 1
 
     def ask(self, whom: int, now: float) -> bool:
-        """Ask for what is known from the frontier on, unless somebody was asked just now."""
+        """Ask for what is known from the frontier on, unless somebody was asked just now, or is
+        answering."""
+        frontier = self._window.frontier
         if now - self._asked_at < self._ask_every:
+            return False
+        if frontier == self._asked_for and self._peers.is_telling(frontier, self._asked_at, now):
             return False
         self.ask_at_once(whom, now)
         return True
 
     def ask_at_once(self, whom: int, now: float) -> None:
-        self._asked_at = now
+        self._asked_at, self._asked_for = now, self._window.frontier
         if self._first_asked_at is None:
             self._first_asked_at = now
         self._outbox.send(whom, Ask(self._window.frontier))

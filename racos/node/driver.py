@@ -647,6 +647,8 @@ class Driver:
             self._amid |= 1 << sender
             self.replica.peers.hears_part(sender, self._clock())
         self.values.hears(sender)
+        self.keeper.receiver.hears(sender)
+        self.guests.hears(sender)
 
     @property
     def is_held_up(self) -> bool:

@@ -167,3 +167,34 @@ def test_with_more_writes_than_can_pass_in_time_those_that_pass_are_in_time():
     load.run(12.0)
     assert load.rate(8.0) > 0.8 * 2 * RATE
     assert load.failed > 0
+
+
+@pytest.mark.parametrize(
+    ("rate", "size", "count", "options"),
+    [
+        pytest.param(250_000, 1_000_000, 5, {}, id="fragments"),
+        pytest.param(RATE, 20_000, 60, {"inline_limit": 1 << 15}, id="history"),
+        pytest.param(RATE, 20_000, 60, {"inline_limit": 1 << 15, "history_bytes": 0}, id="state"),
+    ],
+)
+def test_a_member_that_was_away_catches_up_in_the_time_that_it_takes(rate, size, count, options):
+    """Asking again for what is on its way would fill the link with copies."""
+    load = Load(**{"segment_bytes": 1 << 20, "history_bytes": 64 << 20, **options})
+    writer, _, away = load.world.machines
+    away.is_away = True
+    away.kill(power=False, why="away")
+    load.run(1.0)
+    for number in range(count):
+        load.put(0, b"value %d" % number, size)
+        load.run(0.01)
+    load.run(3.0)
+    load.narrow(rate)
+    sent = load.network.bytes
+    away.is_away = False
+    away.start()
+    load.run(1.0 + 1.3 * size * count / rate)
+    assert away.installed == (options.get("history_bytes") == 0)
+    assert away.driver.store.revision == writer.driver.store.revision
+    assert not away.driver.healer.statistics().missing
+    # Fragments are asked of a second member too when the first is slow.
+    assert load.network.bytes - sent < (1.5 if options else 2.5) * size * count

@@ -47,6 +47,8 @@ class Timing(NamedTuple):
     again: float = 0.25  # then everyone is asked again
     deadline: float = 5.0
     queued: float = 3.0  # but only then those whose answers to earlier questions keep coming
+    narrow: float = 120.0  # the deadline in the background, while long frames keep coming
+    pause: float = 2.0  # between them: TCP rests after a loss
 
 
 class _Waiter(NamedTuple):
@@ -100,6 +102,7 @@ class Values:
         "_heard_at",
         "_local",
         "_number",
+        "_part_at",
         "_quorum",
         "_report",
         "_send",
@@ -135,6 +138,7 @@ class Values:
         self._by_name: dict[tuple[int, int, int], _Fetch] = {}
         self._number = 0
         self._heard_at: dict[int, float] = {}  # by peer: when fragments came last
+        self._part_at: dict[int, float] = {}  # likewise, a part of a long frame
         # By lane: its owner has nothing whole up to there.
         self._evicted = [-1] * common.quorum.total
 
@@ -267,7 +271,7 @@ class Values:
 
     def hears(self, peer: int) -> None:
         """Something long is coming from there; answers are behind that."""
-        self._heard_at[peer] = self.now
+        self._heard_at[peer] = self._part_at[peer] = self.now
 
     def _ask_more(self, fetch: _Fetch) -> None:
         """Others, if those who have not answered yet are too few."""
@@ -419,11 +423,16 @@ class Values:
     def tick(self, now: float) -> None:
         """Hedge slow answers, repeat lost questions, give up at the deadline."""
         self.now = now
+        narrow = _since(self._part_at, now - self.timing.pause) if self._fetches else 0
         for fetch in list(self._fetches.values()):
-            self._give_up(fetch)
+            # Where nobody waits, to begin anew would only put it at the end of the queue.
+            is_coming = fetch.background and fetch.answering & narrow
+            is_coming = is_coming and now - fetch.begun < self.timing.narrow
+            if not is_coming:
+                self._give_up(fetch)
             if not fetch.waiters:
                 self._end(fetch, RequestTimedOut())
-            elif now - fetch.asked_at >= self.timing.again:
+            elif now - fetch.asked_at >= self.timing.again and not is_coming:
                 self._ask_again(fetch)
             elif now - fetch.begun >= self.timing.hedge and self._unasked(fetch):
                 self._ask(fetch, self._unasked(fetch))
@@ -463,8 +472,7 @@ class Values:
         if self.now - fetch.all_asked_at >= self.timing.queued:
             fetch.all_asked_at = self.now
             return 0
-        since = self.now - self.timing.again
-        return fetch.answering & sum(1 << peer for peer, at in self._heard_at.items() if at > since)
+        return fetch.answering & _since(self._heard_at, self.now - self.timing.again)
 
     def load_all(
         self,
@@ -499,3 +507,8 @@ class Values:
         for value in wanted:
             told = partial(one, value)
             self.load(value, told, absent, background=background, is_admitted=is_admitted)
+
+
+def _since(times: Mapping[int, float], since: float) -> int:
+    """Bit set of the peers whose time is later."""
+    return sum([1 << peer for peer, at in times.items() if at > since])

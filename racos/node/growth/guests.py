@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from racos.core.effects import Chunk
 from racos.core.generations import Generations
 from racos.core.messages import Ask, Beat, Buffer
+from racos.core.peers import ANSWER_SECONDS_MAX
 from racos.core.quorum import bits
 from racos.node.peers import wire
 
@@ -45,6 +46,7 @@ class Guests:
         "_driver",
         "_generations",
         "_number",
+        "_part_at",
         "known",
         "linked",
     )
@@ -56,7 +58,7 @@ class Guests:
         self._generations = generations
         self._number = driver.generation
         self._clock = clock
-        self._beat_at = self._asked_at = clock()
+        self._beat_at = self._asked_at = self._part_at = clock()
         self.known: dict[int, Guest] = {}
         self.linked = 0  # bit set of all peers to which there is a connection
 
@@ -167,6 +169,11 @@ class Guests:
         if driver.replica.window.frontier > before and chunk.frontier > chunk.end:
             self._ask(peer)
 
+    def hears(self, peer: int) -> None:
+        """Something long is coming from there: it may be the history that was asked for."""
+        if peer in self.known:
+            self._part_at = self._clock()
+
     def _ask(self, peer: int) -> None:
         self._asked_at = self._clock()
         self._driver.tell(peer, Ask(self._driver.replica.window.frontier))
@@ -183,7 +190,8 @@ class Guests:
         replica = driver.replica
         if now - self._beat_at >= replica.settings.beat_every:
             self.beat(now)
-        if now - self._asked_at >= ASK_SECONDS:
+        is_coming = now - self._part_at < ASK_SECONDS and now - self._asked_at < ANSWER_SECONDS_MAX
+        if now - self._asked_at >= ASK_SECONDS and not is_coming:
             frontier = replica.window.frontier
             ahead = [peer for peer, guest in self.known.items() if guest.frontier > frontier]
             if ahead:

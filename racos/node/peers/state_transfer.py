@@ -19,6 +19,7 @@ from typing import NamedTuple, Protocol
 
 from racos.core.generations import Generations
 from racos.core.messages import Payload, PayRecord
+from racos.core.peers import ANSWER_SECONDS_MAX
 from racos.mvcc.shelf import KEYS_END, Shelf, Snapshot
 from racos.mvcc.sums import Reading
 from racos.node.common import Common
@@ -308,6 +309,14 @@ class Receiver:
         taking.asked_at = self.now
         self._send(taking.peer, StateRequest(taking.number, taking.after, len(taking.pieces)))
 
+    def hears(self, peer: int) -> None:
+        """Something long is coming from there: the part that was asked for may be behind that."""
+        taking = self._taking
+        if taking is None or taking.peer != peer:
+            return
+        if self.now - taking.asked_at < ANSWER_SECONDS_MAX:
+            taking.heard_at = self.now
+
     def take(self, peer: int, chunk: StateChunk) -> None:
         """A part came. One that was not asked for, or comes twice, changes nothing."""
         taking = self._taking
@@ -384,7 +393,7 @@ class Receiver:
                 self._finish(taking)
         elif now - taking.heard_at >= GIVE_UP_SECONDS:
             self._abandon("no answer")
-        elif now - taking.asked_at >= ANSWER_SECONDS:
+        elif now - max(taking.asked_at, taking.heard_at) >= ANSWER_SECONDS:
             self._ask(taking)
 
     def _finish(self, taking: _Taking) -> None:
