@@ -174,6 +174,21 @@ def test_what_is_remembered_of_a_long_past_is_small_and_given_back():
     assert store.refers(b"a", coded(7))
 
 
+def test_beyond_the_bound_long_pasts_are_found_without_being_remembered(monkeypatch):
+    monkeypatch.setattr(coded_pasts, "REMEMBERED_MAX", 200)
+    store, keys = Store(), [b"%d" % number for number in range(20)]
+    for number in range(100):
+        for key in keys:
+            store.apply(Put(key, coded(number)))
+    tracemalloc.start()
+    try:
+        assert all(store.refers(key, coded(7)) for key in keys)
+        remembered, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert remembered < 150 * 400
+
+
 def test_a_version_that_was_found_before_may_be_compacted_by_now():
     store = Store()
     for number in range(100):
