@@ -17,6 +17,7 @@ from racos.mvcc.ranges import KEYS_PER_STEP
 
 _ABSENT = KeyValue(b"", 0, 0, 0, b"", 0)
 
+_VALUE = int(CompareTarget.VALUE)
 _ORDERING = (CompareResult.GREATER, CompareResult.LESS)
 
 _NUMBERS: dict[int, Callable[[KeyValue], int]] = {
@@ -43,9 +44,12 @@ def holds_all(
     """Whether every guard holds; None if that hangs on values not loaded: they join `missing`."""
     unknown: list[CodedValue] = []
     for compare in compares:
-        for kvs in _parts(index, compare):
-            if not holds_of(compare, kvs, loaded, unknown):
-                return False
+        if compare.range_end or compare.target == _VALUE:
+            for kvs in _parts(index, compare):
+                if not holds_of(compare, kvs, loaded, unknown):
+                    return False
+        elif not _number_holds(compare, index.get(compare.key) or _ABSENT):  # nearly all
+            return False
     missing += unknown
     return None if unknown else True
 
@@ -58,7 +62,7 @@ def holds_of(
 ) -> bool:
     """Whether one guard holds of some of its keys, or where it has none; unknown outcomes (added to
     `unknown`) are taken as true."""
-    if compare.target == CompareTarget.VALUE:
+    if compare.target == _VALUE:
         # A missing key has no value, so even NOT_EQUAL fails on it.
         return bool(kvs) and all(_value_holds(compare, kv.value, loaded, unknown) for kv in kvs)
     return all(_number_holds(compare, kv) for kv in kvs or (_ABSENT,))
@@ -66,7 +70,7 @@ def holds_of(
 
 def needs_bytes(compare: Compare) -> bool:
     """Whether it orders values: of coded ones, that alone cannot be told by length and digest."""
-    return compare.result in _ORDERING and compare.target == CompareTarget.VALUE
+    return compare.result in _ORDERING and compare.target == _VALUE
 
 
 def _parts(index: KeyIndex, compare: Compare) -> Iterable[Sequence[KeyValue]]:

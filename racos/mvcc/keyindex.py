@@ -22,7 +22,7 @@ from xxhash import xxh3_64_intdigest
 from racos.mvcc.burial import Burial, Part
 from racos.mvcc.changes import Written
 from racos.mvcc.coded_pasts import CodedPasts
-from racos.mvcc.command import CodedValue, Event, KeyValue, Puts, Value
+from racos.mvcc.command import CodedValue, KeyValue, Puts, Value
 from racos.mvcc.encoding import (
     CODED,
     CODED_DIGEST,
@@ -60,7 +60,6 @@ EVERYTHING = 1 << 62  # more than there are
 PRESENT = FINAL_NUMBER + 1  # in place of the number of a past version
 _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
-_TOMBSTONE_NUMBER = 1  # of a revision's first change, if that is a deletion: see `_keep_tombstone`
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
 Stored: TypeAlias = tuple[bytes, int, bytes]  # a key, the number of its version, the record
@@ -210,35 +209,41 @@ class KeyIndex:
     def delete_all(
         self, keys: Sequence[bytes], revisions: Sequence[int]
     ) -> tuple[list[Written], list[Moved]]:
-        """Delete live keys that differ, each by a revision of its own; returns what `put_all` does.
-        For many keys that die together there is `mvcc.removal`."""
+        """Delete live keys that differ, at revisions that do not descend; returns what `put_all`
+        does. For many keys that die together there is `mvcc.removal`."""
         present = self._records.to_write(keys)
         entries: dict[bytes, bytes | None] = {}
         done: list[Written] = []
         moved: list[Moved] = []
-        hashes = past_bytes = 0
+        changing, number = self._changing, self._number
+        live = graves = past_bytes = 0
         for key, revision in zip(keys, revisions, strict=True):
+            changing, number = revision, number + 1 if revision == changing else 0
             before = present[key]
             _, replaced, _, held, was = record_fields(before)
             if was == CODED:
                 self.outdated((before[CODED_DIGEST],))
             past, tombstone = past_of(key), record_head(0, revision, 0, 0, INLINE)
-            entries[past + version_age(replaced, FINAL_NUMBER)] = before
-            entries[past + version_age(revision, _TOMBSTONE_NUMBER)] = tombstone
+            own = FINAL_NUMBER if replaced < revision else 2 * number
+            entries[past + version_age(replaced, own)] = before
+            entries[past + version_age(revision, 2 * number + 1)] = tombstone
             entries[LIVE + key] = None
-            hashed = version_hash(key, before)
-            self.sums.live -= hashed
-            hashes += hashed + version_hash(key, tombstone)
+            live += version_hash(key, before)
+            graves += version_hash(key, tombstone)
             past_bytes += len(before)
             if held:
                 moved.append((key, held, 0))
             done.append((key, None, before))
         self._shelf.put_many(entries)
-        self._changing, self._number = max(self._changing, revisions[-1]), 0
+        self._changing, self._number = max(self._changing, changing), number
         self._records.forget(keys)
         self._records.wrote(-len(keys), 0, past_bytes)
-        self.order.remove_many(sorted(keys))
-        self.sums.past += hashes
+        if len(keys) == 1:
+            self.order.remove(keys[0])
+        else:
+            self.order.remove_many(sorted(keys))
+        self.sums.live -= live
+        self.sums.past += live + graves
         self.usage.versions += len(keys)  # tombstones
         self.usage.inline_bytes += sum(map(len, keys))
         return done, moved
@@ -290,13 +295,9 @@ class KeyIndex:
             if isinstance(kv.value, CodedValue):
                 self.referred(kv.value, change)
 
-    def delete(self, key: bytes, revision: int) -> list[Event]:
-        """Kill a key at `revision`, if it is live; for many keys there is `mvcc.removal`."""
-        kv = self.get(key)
-        if kv is None:
-            return []
-        self.order.remove(kv.key)
-        return [self._kill(kv, revision)]
+    def delete(self, key: bytes, revision: int) -> list[Written]:
+        """As `delete_all`, of one key that may not be live."""
+        return self.delete_all((key,), (revision,))[0] if self.get(key) else []
 
     def remove(
         self,
@@ -351,7 +352,11 @@ class KeyIndex:
         """Note a tombstone of a key that has no live version here."""
         assert not tombstone.version
         self._count(tombstone.mod_revision)
-        self._keep_tombstone(tombstone)
+        entry = past_key(tombstone.key, tombstone.mod_revision, 2 * self._number + 1)
+        data = encode_record(tombstone)
+        self.sums.past += version_hash(tombstone.key, data)
+        self._shelf.put(entry, data)
+        self.usage.add(tombstone)
 
     def at(self, key: bytes, revision: int) -> KeyValue | None:
         """The version visible at `revision` (not compacted); None if the key did not exist then."""
@@ -436,11 +441,32 @@ class KeyIndex:
             return [] if kv is None else [kv]
         return self.slice(*self.order.span(key, range_end))[:]
 
-    def has_more_past(self, key: bytes, range_end: bytes, count: int) -> bool:
-        """Whether a range with an end has more past versions than so many."""
+    def scan_short(
+        self, key: bytes, range_end: bytes, revision: int, keys_max: int, versions_max: int
+    ) -> Listing | None:
+        """As `scan`, of a range with an end; None if it has more live keys, or more past versions,
+        than so many. Of these only the names are gone through."""
+        names = self.order.few(key, range_end, keys_max)
+        if names is None:
+            return None
         self.settle()
         past = self._shelf.keys(past_bound(key), _past_end(range_end))
-        return any(islice(past, count, count + 1))
+        entries = list(islice(past, versions_max + 1))
+        if len(entries) > versions_max:
+            return None
+        present = zip(names, self.records(names), strict=True)
+        found = {name: each for name, each in present if record_fields(each)[1] <= revision}
+        last = {
+            prefix: entry
+            for entry, (prefix, written) in zip(entries, map(split_past_key, entries), strict=True)
+            if written <= revision
+        }
+        older = {name: last[each] for each in last if (name := key_of_past(each)) not in found}
+        if older:
+            records = zip(older, self._shelf.many([*older.values()]), strict=True)
+            found |= {name: each for name, each in records if each and record_fields(each)[2]}
+        names = sorted(found)
+        return Listing(names, [found[name] for name in names])
 
     def scan(self, key: bytes, range_end: bytes, revision: int) -> list[KeyValue]:
         """The range as it was at an old `revision`, in key order; O(versions in range)."""
@@ -563,21 +589,6 @@ class KeyIndex:
         self._records.written_bytes += len(data)
         if isinstance(kv.value, CodedValue):
             self.outdated((kv.value.digest,))
-
-    def _kill(self, kv: KeyValue, revision: int) -> Event:
-        self._count(revision)
-        self._supersede(kv)
-        self._records.remove(kv.key)
-        tombstone = KeyValue(kv.key, 0, revision, 0, b"", 0)
-        self._keep_tombstone(tombstone)
-        return Event(True, tombstone, kv)
-
-    def _keep_tombstone(self, tombstone: KeyValue) -> None:
-        entry = past_key(tombstone.key, tombstone.mod_revision, 2 * self._number + 1)
-        data = encode_record(tombstone)
-        self.sums.past += version_hash(tombstone.key, data)
-        self._shelf.put(entry, data)
-        self.usage.add(tombstone)
 
 
 def _name_of(value: Value) -> bytes:

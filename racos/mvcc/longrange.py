@@ -12,8 +12,8 @@ from typing import Final, TypeVar
 from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
-from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
-from racos.mvcc.rewind import is_scanned, rewind
+from racos.mvcc.ranges import KEYS_PER_STEP, SHORT_KEYS, arrange, fetch_window
+from racos.mvcc.rewind import rewind, scan_if_short
 from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
 
@@ -28,21 +28,24 @@ def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
     """Whether to answer in steps. `at` is as for `ranges.evaluate`."""
     if not request.range_end:
         return False
+    if at and history.has_more_changes(at, KEYS_PER_STEP):
+        return True
+    if index.order.few(request.key, request.range_end, SHORT_KEYS) is not None:
+        return False
     if not index.order.reaches(request.range_end):
         return True
-    first, last = index.order.span(request.key, request.range_end)
-    start, stop = fetch_window(request, first, last)
-    if stop - start > KEYS_PER_STEP:
-        return True
-    if not (at and history.has_more_changes(at, KEYS_PER_STEP)):
-        return False
-    return not is_scanned(index, history, request, at)
+    start, stop = fetch_window(request, *index.order.span(request.key, request.range_end))
+    return stop - start > KEYS_PER_STEP
 
 
 def evaluate_in_steps(
     index: KeyIndex, request: Range, current: int, at: int, history: History
 ) -> Steps[RangeResult]:
     """As `ranges.evaluate`; `current` is the newest revision if `at`, the one to read, is 0."""
+    # Whether it is short is not known before it is read. Then it needs no pause.
+    if at and (short := scan_if_short(index, history, request, at)) is not None:
+        wanted = short.part(*fetch_window(request, 0, len(short)))
+        return arrange(request, current, len(short), wanted)
     count, parts = yield from fetch_in_steps(index, request, current, at, history)
     return (yield from arrange_in_steps(request, current, count, parts))
 

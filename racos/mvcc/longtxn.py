@@ -72,8 +72,9 @@ class Reading:
             yield from load_in_steps(index, request.range_end)
         at = self._at(request.revision)
         if is_long(index, request, at, history):
-            return (yield from evaluate_in_steps(index, request, moment, at, history))
-        result = evaluate(index, request, moment, at, history)
+            result = yield from evaluate_in_steps(index, request, moment, at, history)
+        else:
+            result = evaluate(index, request, moment, at, history)
         if request.range_end and result.count > _FEW_KEYS:
             yield
         return result

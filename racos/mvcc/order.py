@@ -108,6 +108,25 @@ class Order:
             return start, len(self._keys)
         return start, max(start, self._keys.bisect_left(range_end))
 
+    def few(self, key: bytes, range_end: bytes, count_max: int) -> list[bytes] | None:
+        """The live keys of a range with an end; None if they are more than so many, or not loaded.
+
+        Most short ranges lie in one part of the list, and need no positions: to work these out is
+        the dearest of what is done for such a range."""
+        if self._born:
+            self._take_in()
+        if self._loaded_to is not None and not self.reaches(range_end):
+            return None
+        parts = self._keys._lists
+        place = bisect_left(self._keys._maxes, key)
+        if place < len(parts) and range_end != FROM_KEY and range_end <= parts[place][-1]:
+            part: list[bytes] = parts[place]
+            start = bisect_left(part, key)
+            stop = bisect_left(part, range_end, start)
+            return part[start:stop] if stop - start <= count_max else None
+        start, stop = self.span(key, range_end)
+        return list(self.names(start, stop)) if stop - start <= count_max else None
+
     def end_after(self, key: bytes, count: int) -> bytes:
         """The end of the range from this key on that has so many; FROM_KEY if there are fewer."""
         self._take_in()

@@ -36,6 +36,13 @@ class Preparation:
         self.steps = self._remove()
 
     @classmethod
+    def of_few(cls, keys: int) -> Preparation:
+        """There is nothing to work out, but the keys count: many such commands take long."""
+        own = cls({})
+        own.steps = iter((keys,))
+        return own
+
+    @classmethod
     def of_txn(
         cls,
         txn: Txn,

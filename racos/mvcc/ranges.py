@@ -16,7 +16,7 @@ from racos.mvcc.command import KeyValue, Range, RangeResult, SortOrder, SortTarg
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.listing import Listing
-from racos.mvcc.rewind import rewind
+from racos.mvcc.rewind import rewind, scan_if_short
 from racos.mvcc.steps import finish as all_at_once
 
 SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
@@ -27,6 +27,7 @@ SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
 }
 
 KEYS_PER_STEP: Final = 512  # a millisecond or less
+SHORT_KEYS: Final = 64  # of a range whose names are taken, however few of them are wanted
 _FEW_KEYS: Final = 16  # so many are decoded at once: their readers look at them more than once
 
 
@@ -42,6 +43,10 @@ def evaluate(
         return _evaluate_key(index, request, current, at)
     if at:
         count, kvs = _fetch_past(index, request, at, history)
+    elif (names := index.order.few(request.key, request.range_end, SHORT_KEYS)) is not None:
+        count = len(names)
+        start, stop = fetch_window(request, 0, count)
+        kvs = index.fetch(names[start:stop])
     else:
         first, last = index.order.span(request.key, request.range_end)
         count = last - first
@@ -88,6 +93,8 @@ def _fetch_past(
 ) -> tuple[int, Sequence[KeyValue]]:
     """Count at an old revision, and the versions fetched."""
     if history is not None:
+        if (short := scan_if_short(index, history, request, at)) is not None:
+            return len(short), short.part(*fetch_window(request, 0, len(short)))
         past = all_at_once(rewind(index, history, request, at, KEYS_PER_STEP))
         if past is not None:
             return past.count, past.slice(*fetch_window(request, 0, past.count))

@@ -109,9 +109,9 @@ class Records:
             self._make_room()
 
     def remove(self, key: bytes) -> None:
+        """For programs that use this class: the store tells the shelf of many at once."""
         self._shelf.delete(LIVE + key)
-        self._young.pop(key, None)
-        self._old.pop(key, None)
+        self.forget((key,))
 
     def forget(self, keys: Iterable[bytes]) -> None:
         """These died; the shelf knows."""

@@ -26,6 +26,7 @@ from racos.mvcc.steps import Steps
 _CHANGES_PER_KEY: Final = 4  # to pass so many costs less than to scan one key of the range
 _FEW: Final = 64  # keys, or changes
 _FEW_VERSIONS: Final = 256
+_HANDFUL: Final = 16  # versions: to pass them costs less than to undo even one change
 
 
 class RewoundRange:
@@ -100,14 +101,13 @@ class RewoundRange:
         return self._index.fetch_at(self.names(start, stop), self._revision, self.gone)
 
 
-def is_scanned(index: KeyIndex, history: History, request: Range, revision: int) -> bool:
-    """Whether the range is so small, its past included, that a scan is the shorter way."""
-    first, last = index.order.span(request.key, request.range_end)
-    return (
-        last - first <= _FEW
-        and history.has_more_changes(revision, _FEW)
-        and not index.has_more_past(request.key, request.range_end, _FEW_VERSIONS)
-    )
+def scan_if_short(
+    index: KeyIndex, history: History, request: Range, revision: int
+) -> Listing | None:
+    """The range at `revision`, if it is so small, its past included, that a scan is the shorter
+    way."""
+    versions_max = _FEW_VERSIONS if history.has_more_changes(revision, _FEW) else _HANDFUL
+    return index.scan_short(request.key, request.range_end, revision, _FEW, versions_max)
 
 
 def rewind(
@@ -117,7 +117,7 @@ def rewind(
     shorter way; so this ends, however much is written between the steps."""
     first, last = index.order.span(request.key, request.range_end)
     changes_max = changes_per_step + _CHANGES_PER_KEY * (last - first)
-    if history.newest - revision > changes_max or is_scanned(index, history, request, revision):
+    if history.newest - revision > changes_max:
         return None
     past = RewoundRange(index, request.key, request.range_end, revision)
     changes, undone = history.changes_since(revision), 0

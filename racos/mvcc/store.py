@@ -86,16 +86,18 @@ from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Mark, Sums, read_sums
 from racos.mvcc.swaps import txn_of, txns_of
 from racos.mvcc.txn import (
+    FEW_KEYS,
     Removals,
     TxnRun,
     check_operations,
     check_ranges,
     choose_path,
+    count_if_few,
     is_read_only,
     leaves_of,
-    names_ranges,
     orders_values,
     plain_puts_of,
+    ranges_of,
     values_needed,
 )
 from racos.mvcc.usage import Usage
@@ -305,15 +307,21 @@ class Store:
         index, leases, revision = self._index, self.leases, self.revision + 1
         if isinstance(command, ByUser) and self._admits(command):
             command = command.command
-        if isinstance(command, Txn) and names_ranges(command):
+        if isinstance(command, Txn) and (ranges := ranges_of(command)):
+            if (count := count_if_few(index, ranges)) is not None:
+                return Preparation.of_few(count)
             readable = self.compact_revision if want_result else None
             return Preparation.of_txn(command, loaded, index, self._history, leases, readable)
         if isinstance(command, DeleteRange) and command.range_end:
+            if (count := count_if_few(index, (command,))) is not None:
+                return Preparation.of_few(count)
             key, end, _ = command
             return Preparation({id(command): Removal.of_range(index, leases, key, end, revision)})
         if isinstance(command, LeaseRevoke | LeaseExpire):
             lease = leases.get(command.id)
             if lease is not None and lease.keys and _is_due(lease, command):
+                if len(lease.keys) <= FEW_KEYS:
+                    return Preparation.of_few(len(lease.keys))
                 return Preparation({lease.id: Removal.of_keys(index, leases, lease.keys, revision)})
         return None
 

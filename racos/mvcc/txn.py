@@ -8,11 +8,12 @@ their order; only then does anything change, so nothing ever needs to be undone.
 from __future__ import annotations
 
 from collections.abc import Container, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
-from racos.mvcc.changes import Change, event_of
+from racos.mvcc.changes import Change, Written, event_of
 from racos.mvcc.command import (
     CodedValue,
+    Compare,
     DeleteRange,
     DeleteResult,
     Event,
@@ -38,6 +39,8 @@ from racos.mvcc.writes import check_lease, check_previous, write_put
 Leaf: TypeAlias = Range | Put | DeleteRange
 # Deletions of many keys that were worked out before, by the `id` of the operation or the lease's.
 Removals: TypeAlias = dict[int, Removal]
+
+FEW_KEYS: Final = 16  # of a command's ranges, or a lease: less work than to set up steps for them
 
 
 class Path(NamedTuple):
@@ -186,18 +189,26 @@ def span_of(operation: Leaf) -> tuple[bytes, bytes]:
     return operation.key, operation.key + b"\x00"
 
 
-def names_ranges(txn: Txn) -> bool:
-    """Whether a guard, or an operation of any branch, is about more than one key."""
-    for compare in txn.compare:
-        if compare.range_end:
-            return True
+def ranges_of(txn: Txn) -> list[Compare | Range | DeleteRange]:
+    """The guards, and the operations of all branches, that are about more than one key."""
+    found: list[Compare | Range | DeleteRange] = [each for each in txn.compare if each.range_end]
     for operation in txn.success + txn.failure:
         if isinstance(operation, Txn):
-            if names_ranges(operation):
-                return True
+            found += ranges_of(operation)
         elif not isinstance(operation, Put) and operation.range_end:
-            return True
-    return False
+            found.append(operation)
+    return found
+
+
+def count_if_few(index: KeyIndex, ranges: Sequence[Compare | Range | DeleteRange]) -> int | None:
+    """The keys of these ranges together; None if they are not few, or may have been more once."""
+    count = 0
+    for each in ranges:
+        names = index.order.few(each.key, each.range_end, FEW_KEYS - count)
+        if names is None or (isinstance(each, Range) and each.revision > 0):
+            return None
+        count += len(names)
+    return count
 
 
 class TxnRun:
@@ -271,15 +282,16 @@ class TxnRun:
         """Delete a range as the next change."""
         key, range_end, _ = request
         changes: Sequence[Change]
-        if range_end:
-            removal = self._removals.get(id(request)) or Removal.of_range(
-                self._index, self._leases, key, range_end, self._before + 1, len(self.changes)
-            )
-            changes = removal.carry_out()
+        if not range_end:
+            changes = self._delete_few(() if self._index.get_all((key,))[0] is None else (key,))
+        elif id(request) in self._removals:
+            changes = self._removals[id(request)].carry_out()
+        elif (names := self._index.order.few(key, range_end, FEW_KEYS)) is not None:
+            changes = self._delete_few(names)
         else:
-            changes = events = self._index.delete(key, self._before + 1)
-            if events and events[0].prev_kv is not None and events[0].prev_kv.lease:
-                self._leases.move(events[0].kv.key, events[0].prev_kv.lease, 0)
+            changes = Removal.of_range(
+                self._index, self._leases, key, range_end, self._before + 1, len(self.changes)
+            ).carry_out()
         self.changes += changes
         self.deletes += len(changes)
         gone = _deleted(changes, self.revision) if request.prev_kv and self._want_result else ()
@@ -289,13 +301,24 @@ class TxnRun:
         """Delete every key attached to a lease that exists, in key order, and the lease."""
         lease = self._leases.get(id_)
         assert lease is not None
-        removal = self._removals.get(id_) or Removal.of_keys(
-            self._index, self._leases, lease.keys, self._before + 1
-        )
-        changes = removal.carry_out()
+        if len(lease.keys) <= FEW_KEYS:
+            changes = self._delete_few(lease.sorted_keys())
+        else:
+            removal = self._removals.get(id_) or Removal.of_keys(
+                self._index, self._leases, lease.keys, self._before + 1
+            )
+            changes = removal.carry_out()
         self.changes += changes
         self.deletes += len(changes)
         self._leases.remove(id_)
+
+    def _delete_few(self, names: Sequence[bytes]) -> list[Written]:
+        if not names:
+            return []
+        done, moved = self._index.delete_all(names, [self._before + 1] * len(names))
+        for key, held, _ in moved:
+            self._leases.move(key, held, 0)
+        return done
 
     def _range(self, request: Range) -> RangeResult:
         """Read with the transaction's own earlier changes, unless an older revision is named."""

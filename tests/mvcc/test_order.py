@@ -41,3 +41,20 @@ def test_it_has_every_live_key_once(seed: int) -> None:
             assert list(order.names(*span)) == expected
     assert list(order.names(*order.span(b"", FROM_KEY))) == sorted(live)
     assert len(order) == len(live)
+
+
+def test_a_short_range_has_its_keys_wherever_it_lies_in_the_list():
+    shelf, keys = MemoryShelf(), [b"%05d" % (2 * number) for number in range(3000)]
+    for key in keys:
+        shelf.put(LIVE + key, b"")
+    order = Order(shelf)
+    assert order.few(b"00010", b"00020", 5) is None, "these are not loaded yet"
+    order.load(5000)
+    for first in range(6010):
+        key = b"%05d" % first
+        for length in (-3, 0, 1, 10, 11):
+            found = keys[(first + 1) // 2 : max(first + length + 1, 0) // 2]
+            end = b"%05d" % max(first + length, 0)
+            assert order.few(key, end, 5) == (found if len(found) <= 5 else None)
+    assert order.few(keys[-2], FROM_KEY, 5) == keys[-2:]
+    assert order.few(keys[-6], FROM_KEY, 5) is None

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from racos.mvcc import removal
+from racos.mvcc import removal, txn
 from racos.mvcc import store as store_module
 from racos.mvcc.burial import Burial
 from racos.mvcc.command import (
@@ -112,6 +112,38 @@ def apply(store: Store, command: Command) -> object:
         return store.apply(command)
     except StoreError as refused:
         return type(refused)
+
+
+def a_small_one(rng: random.Random) -> Command:
+    number = rng.randrange(30)
+    key, near, end = (b"%04d" % (number + more) for more in (0, 1, rng.randrange(-1, 9)))
+    lease, deletion = rng.choice(LEASES), DeleteRange(key, end, prev_kv=True)
+    return rng.choice(
+        (
+            *[Put(key, b"again", lease), Put(near, b"again")] * 3,
+            deletion,
+            Txn((), (Put(near, b"brief", lease), deletion, Put(key), DeleteRange(key, near)), ()),
+            Txn((), (DeleteRange(end), deletion, Range(key, end)), ()),
+            LeaseGrant(lease, 60),
+            LeaseRevoke(lease),
+        )
+    )
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_few_keys_leave_the_bytes_that_many_would(seed, monkeypatch):
+    """Members of earlier versions delete them in that way."""
+
+    def run():
+        store, rng = filled(30, seed), random.Random(seed)
+        answers = [(apply(store, a_small_one(rng)), store.mark()) for _ in range(150)]
+        events = [list(events) for _, events in store.history(2, store.revision)]
+        store.commit()
+        return answers, events, list(store.shelf.scan(b"", KEYS_END)), store.deletes
+
+    short = run()
+    monkeypatch.setattr(txn, "FEW_KEYS", -1)
+    assert short == run()
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -50,6 +50,30 @@ def test_a_rewound_range_is_what_a_scan_finds(seed: int) -> None:
                 assert list(past.slice(place, past.count)) == expected[place:]
 
 
+@pytest.mark.parametrize("seed", range(5))
+def test_a_short_scan_finds_the_same_or_gives_up(seed):
+    index = churned(40, seed)
+    for revision in range(2, 41):
+        for key, range_end in ((b"\0", b"\0"), (b"03", b"09"), (b"05", b"\0"), (b"09", b"03")):
+            found = index.scan_short(key, range_end, revision, 12, 100)
+            assert list(found) == index.scan(key, range_end, revision)
+    assert index.scan_short(b"\0", b"\0", 20, 0, 100) is None
+    assert index.scan_short(b"\0", b"\0", 20, 12, 5) is None
+
+
+def test_a_few_keys_of_long_ago_are_read_without_a_pause():
+    store = Store()
+    for key in KEYS:
+        store.apply(Put(key))
+    request = Range(b"03", b"09", limit=4, revision=store.revision)
+    expected = store.range(request)
+    for command in [DeleteRange(b"04"), Put(b"05", b"new"), Put(b"055"), *[Put(b"z")] * 1000]:
+        store.apply(command)
+    with pytest.raises(StopIteration) as end:
+        next(store.range_in_steps(request))
+    assert end.value.value == expected._replace(revision=store.revision)
+
+
 def test_paging_at_one_revision_while_writes_go_on_misses_and_repeats_nothing() -> None:
     store = Store()
     for key in KEYS:

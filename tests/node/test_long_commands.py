@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 
 from racos.mvcc import removal
@@ -108,3 +110,17 @@ def test_a_compaction_is_not_waited_for_longer_than_a_client_waits() -> None:
     cluster.run(5.0, lambda: store.dropped_revision == last)
     assert store.usage.versions <= 2 * changes  # and what those of the last revision replaced
     assert cluster.now - began < 1.5
+
+
+def test_many_deletions_of_a_few_keys_each_are_applied_in_steps():
+    store = Store()
+    for number in range(1000):
+        store.apply(Put(b"%03d" % number))
+    queue = applier.Applier(store, None, lambda _first, _last: None)
+    queue.add(0, [DeleteRange(b"%02d" % tens, b"%02d:" % tens) for tens in range(100)], None)
+    left = [1000]
+    while queue.waiting:
+        queue.run(in_steps=True)
+        left.append(store.count(b"0", b":"))
+    assert left[-1] == 0
+    assert max(before - now for before, now in pairwise(left)) <= 110
