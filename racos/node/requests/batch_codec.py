@@ -9,7 +9,8 @@ became null).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby, islice
+from itertools import compress, groupby, islice, repeat
+from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias
 
 from racos.core.config import Change
@@ -52,6 +53,9 @@ _AnyCommand: TypeAlias = Command | Operation
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _COMMANDS: Final = 0x0A  # the tag of a batch's commands
 _USUAL: Final = [False, False, False]  # of a put: prev_kv, ignore_value, ignore_lease
+# Messages and commands name their fields alike.
+_PUT_OPTIONS: Final = attrgetter(*Put._fields[2:])
+_RANGE_FIELDS: Final = attrgetter(*Range._fields)
 
 
 class Prepared(NamedTuple):
@@ -266,9 +270,10 @@ class BatchEncoder:
         elif isinstance(operation, DeleteRange):
             _add_delete(target.delete_range, operation)
         elif isinstance(operation, Range):
-            for field, value in zip(Range._fields, operation, strict=True):
-                setattr(target.range, field, value)
-            target.range.SetInParent()
+            request = target.range
+            request.SetInParent()
+            for field, value in compress(zip(Range._fields, operation, strict=True), operation):
+                setattr(request, field, value)
         else:
             nested = pb.Txn()
             self._add_txn(nested, operation, values, fragments)
@@ -471,9 +476,7 @@ def _command(command: pb.Command, namer: _Namer) -> Command:
 
 
 def _put(put: pb.Put, namer: _Namer) -> Put:
-    return Put(
-        put.key, namer.value(put), put.lease, put.prev_kv, put.ignore_value, put.ignore_lease
-    )
+    return _new(Put, (put.key, namer.value(put), *_PUT_OPTIONS(put)))
 
 
 def _load(load: pb.Load, namer: _Namer) -> Load:
@@ -499,15 +502,13 @@ def _version(version: pb.Version, namer: _Namer) -> KeyValue:
 
 
 def _delete(delete: pb.DeleteRange) -> DeleteRange:
-    return DeleteRange(delete.key, delete.range_end, delete.prev_kv)
+    return _new(DeleteRange, (delete.key, delete.range_end, delete.prev_kv))
 
 
 def _txn(txn: pb.Txn, namer: _Namer) -> Txn:
-    return Txn(
-        tuple([_compare(compare) for compare in txn.compare]),
-        tuple([_operation(operation, namer) for operation in txn.success]),
-        tuple([_operation(operation, namer) for operation in txn.failure]),
-    )
+    compares = tuple(map(_compare, txn.compare))
+    success = tuple(map(_operation, txn.success, repeat(namer)))
+    return _new(Txn, (compares, success, tuple(map(_operation, txn.failure, repeat(namer)))))
 
 
 def _operation(operation: pb.Operation, namer: _Namer) -> Operation:
@@ -518,10 +519,10 @@ def _operation(operation: pb.Operation, namer: _Namer) -> Operation:
         return _txn(pb.Txn.FromString(operation.txn), namer)
     if kind == "delete_range":
         return _delete(operation.delete_range)
-    return Range(*[getattr(operation.range, field) for field in Range._fields])
+    return _new(Range, _RANGE_FIELDS(operation.range))
 
 
 def _compare(compare: pb.Compare) -> Compare:
     by_value = compare.target == CompareTarget.VALUE
     operand: int | bytes = compare.literal if by_value else compare.number
-    return Compare(compare.result, compare.target, compare.key, operand, compare.range_end)
+    return _new(Compare, (compare.result, compare.target, compare.key, operand, compare.range_end))
