@@ -103,6 +103,7 @@ REST_SHARE = 1 / 3  # of the silence that makes a member suspect: between signs 
 QUIET_TICKS = 5  # in a row without an input: then a node rests that has nothing to do
 STARTS_MAX = 3  # after which damage is too much to be put right by itself
 COMPACT_SECONDS = 10.0  # between two compactions of the index on a disk that is short
+MEASURE_SECONDS = 0.1  # between two looks at the sizes of all files of the index
 TELL_NAME_SECONDS = 5.0  # between two attempts
 LEAVE_SECONDS = 0.5  # for the answer to whoever has removed this member
 VERSION_BYTES = 64  # what a version takes besides its key and value, roughly
@@ -144,6 +145,7 @@ class Node:
         self._data = DataDir(config, identity, disk)
         self._tell_name_at = 0.0
         self._compact_at = 0.0  # the index, if the disk is short then
+        self._index_bytes, self._measure_at = 0, 0.0
         try:
             remember(config.data_dir, identity, config.k)
             self.flusher = LogFlusher(self._loop, self._flushed, self._fail)
@@ -860,9 +862,11 @@ class Node:
 
     def statistics(self) -> Statistics:
         data = self._data
-        index_bytes = data.index.size_bytes() if data.index is not None else 0
+        if (now := self._loop.time()) >= self._measure_at:
+            self._index_bytes = data.index.size_bytes() if data.index is not None else 0
+            self._measure_at = now + MEASURE_SECONDS
         return statistics.collect(
-            self.driver, data.log, index_bytes, self._used_bytes(), data.room.statistics()
+            self.driver, data.log, self._index_bytes, self._used_bytes(), data.room.statistics()
         )
 
 
