@@ -105,6 +105,9 @@ Tls = Annotated[
     bool,
     typer.Option("--tls", help="Encrypt, for clients and between nodes, with new certificates."),
 ]
+Auth = Annotated[
+    bool, typer.Option("--auth", help="Turn users on; clients show the token of one of them.")
+]
 DataDir = Annotated[
     Path | None,
     typer.Option(
@@ -169,6 +172,7 @@ def put(
     etcd: Etcd = None,
     client_port: ClientPort = 0,
     tls: Tls = False,
+    auth: Auth = False,
     data_dir: DataDir = None,
     keys: Keys = None,
     connections: Connections = 1,
@@ -189,7 +193,7 @@ def put(
         _adjusted(_cases(PUT, size, clients), keys, down, kill_after, rate),
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
         systems=only or systems, endpoints=endpoints,
-        client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls,
+        client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, auth=auth,
         nodes=nodes, seconds=seconds, warm_up=warm_up, repetitions=repetitions,
         etcd=etcd, data_dir=data_dir, connections=connections, processes=processes,
         timeout=timeout, writers=writers,
@@ -216,6 +220,7 @@ def get(
     etcd: Etcd = None,
     client_port: ClientPort = 0,
     tls: Tls = False,
+    auth: Auth = False,
     data_dir: DataDir = None,
     keys: Keys = None,
     connections: Connections = 1,
@@ -236,7 +241,7 @@ def get(
         _adjusted(cases, keys, down, kill_after, rate),
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
         systems=only or systems, endpoints=endpoints,
-        client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls,
+        client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, auth=auth,
         nodes=nodes, seconds=seconds, warm_up=warm_up, repetitions=repetitions,
         etcd=etcd, data_dir=data_dir, connections=connections, processes=processes, timeout=timeout,
     )  # fmt: skip
@@ -288,6 +293,7 @@ def compare_workloads(
     etcd: Etcd = None,
     client_port: ClientPort = 0,
     tls: Tls = False,
+    auth: Auth = False,
     data_dir: DataDir = None,
     keys: Keys = None,
     connections: Connections = 1,
@@ -308,6 +314,8 @@ def compare_workloads(
         if workload or endpoints or json_file or plot or keys or rate or down or kill_after:
             raise typer.BadParameter("a suite has its own workloads and files: leave away what "
                                      "chooses others")  # fmt: skip
+        if auth:
+            raise typer.BadParameter("a suite is measured without users: leave --auth away")
         if out is None:
             raise typer.BadParameter("--suite needs a directory for its results: --out DIR")
         run_parts(
@@ -323,7 +331,7 @@ def compare_workloads(
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
         systems=only or systems, endpoints=endpoints,
         client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, nodes=nodes,
-        seconds=5.0 if seconds is None else seconds, warm_up=warm_up,
+        seconds=5.0 if seconds is None else seconds, warm_up=warm_up, auth=auth,
         repetitions=repetitions or 5, etcd=etcd, data_dir=data_dir, connections=connections,
         processes=processes, timeout=timeout, seed=seed, shared=shared, one_table=True,
     )  # fmt: skip

@@ -26,6 +26,7 @@ from .result import Comparison, Machine, Measurement
 from .runner import Spec
 from .scratch import data_dir
 from .systems import ETCD, RACOS, cluster_of, filesystem_of, trusting, version_of
+from .users import logged_in
 
 _TOKENS: Final = 1 << 15
 _PORTS_PER_NODE: Final = 10  # as in `racos cluster up`
@@ -45,6 +46,7 @@ class Plan:
     etcd: str | None = None
     client_port: int = 0  # of the first node; the others follow as in `racos cluster up`; 0: free
     tls: bool = False  # for clients and between the nodes
+    auth: bool = False  # whether callers are asked who they are
     data_dir: Path | None = None
     connections: int = 1
     processes: int = 1
@@ -65,6 +67,8 @@ class Plan:
         if self.endpoints and (self.client_port or self.tls):
             raise BenchError("--client-port and --tls are for clusters that are started: leave "
                              "--endpoints away")  # fmt: skip
+        if self.endpoints and self.auth:
+            raise BenchError("--auth is for clusters that are started: leave --endpoints away")
         for case in self.cases:
             self._check(case)
 
@@ -190,7 +194,10 @@ def _in_cluster(
         cluster = cluster_of(
             session.system, plan.nodes, home, plan.etcd, client_port=client_port, tls=plan.tls
         )
-        with cluster:
+        with cluster, ExitStack() as stack:
+            if plan.auth:
+                with trusting(cluster):
+                    stack.enter_context(logged_in(cluster.endpoints()[0]))
             yield from _take_turns(plan, session, cluster, progress)
     finally:
         shutil.rmtree(home, ignore_errors=True)

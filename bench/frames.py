@@ -44,12 +44,13 @@ class RequestBlocks:
     traffic.
     """
 
-    def __init__(self, authority: str) -> None:
+    def __init__(self, authority: str, token: str = "") -> None:
         self._common = (
             (b"\x41", authority.encode()),  # :authority
             (b"\x5f", b"application/grpc"),  # content-type
             (b"\x40\x02te", b"trailers"),
             (b"\x7a", b"racos-bench"),  # user-agent
+            *([(b"\x40\x05token", token.encode())] if token else []),
         )
         self._entered: list[bytes] = []  # the dynamic table, oldest entry first
 

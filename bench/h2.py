@@ -56,6 +56,7 @@ from racos.tls.reasons import explain
 from .feeds import Feed
 from .frames import Outcome, RequestBlocks, ResponseBlocks
 
+TOKEN_VARIABLE: Final = "RACOS_BENCH_TOKEN"
 # The connection's receive window is topped up after this many bytes.
 _WINDOW_REFILL: Final = 2**29
 _HEADER_TABLE_NEEDED: Final = (
@@ -144,7 +145,7 @@ class Connection(asyncio.Protocol):
         self._received = 0
         self._reason = "connection closed by the client"
         self._paths = paths
-        self._requests = RequestBlocks(authority)
+        self._requests = RequestBlocks(authority, os.environ.get(TOKEN_VARIABLE, ""))
         self._heads: list[_Head | None] = [None] * len(paths)  # None: not called yet
 
     # Calls.

@@ -68,7 +68,9 @@ def nodes_text(comparison: Comparison) -> str:
     endpoints = comparison.workload.get("endpoints")
     if endpoints:
         return counted(len(endpoints), "endpoint")
-    secured = " with TLS" if comparison.workload.get("tls") else ""
+    guards = {"tls": "TLS", "auth": "users"}
+    used = [name for key, name in guards.items() if comparison.workload.get(key)]
+    secured = f" with {' and '.join(used)}" if used else ""
     return counted(comparison.workload["nodes"], "node") + secured
 
 

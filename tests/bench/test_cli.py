@@ -39,6 +39,7 @@ def invoke(*arguments: str) -> Result:
         ({"cases": (KILL,), "endpoints": ("127.0.0.1:1",)}, "leave --endpoints away"),
         ({"cases": (DOWN,), "endpoints": ("127.0.0.1:1",)}, "leave --endpoints away"),
         ({"client_port": 2379, "endpoints": ("127.0.0.1:1",)}, "leave --endpoints away"),
+        ({"auth": True, "endpoints": ("127.0.0.1:1",)}, "leave --endpoints away"),
         ({"tls": True, "endpoints": ("127.0.0.1:1",)}, "leave --endpoints away"),
         ({"cases": (DOWN,), "shared": True}, "cannot share its cluster"),
         ({"cases": (KILL,), "windows": 2}, "cannot share its cluster"),
@@ -210,6 +211,17 @@ def test_both_systems_with_tls(tmp_path: Path) -> None:
     data = json.loads(report.read_text())
     assert data["workload"]["tls"]
     assert [each["operations"] > 0 for each in data["measurements"]] == [True] * 4
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_both_systems_with_users(tmp_path):
+    result = invoke(
+        *("put", "--auth", "--nodes=1", "--clients=4", "--processes=2", "--seconds=0.3"),
+        *("--warm-up=0.1", "--repetitions=1", "--data-dir", str(tmp_path)),
+    )
+    assert result.exit_code == 0, result.stderr
+    assert "1 node with users" in result.stdout
 
 
 @pytest.mark.process

@@ -1,0 +1,51 @@
+"""A cluster that asks callers who they are, and the token that the load's clients show it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from google.protobuf.message import Message
+
+from etcdshim.pb import auth_pb2
+from etcdshim.pb import rpc_pb2 as pb
+
+from .h2 import TOKEN_VARIABLE
+from .probe import ask
+
+_USER: Final = "bench"  # not root, whose permissions nobody looks at
+_ROOT: Final = "root"
+
+
+@contextmanager
+def logged_in(endpoint: str) -> Iterator[None]:
+    """Users are turned on, for good. Clients, those in other processes too, show a token of one who
+    may read and write all keys. Raises ConnectionError or TimeoutError."""
+    os.environ[TOKEN_VARIABLE] = asyncio.run(_set_up(endpoint))
+    try:
+        yield
+    finally:
+        del os.environ[TOKEN_VARIABLE]
+
+
+async def _set_up(endpoint: str) -> str:
+    async def call(method: str, request: Message) -> bytes:
+        return await ask(endpoint, f"/etcdserverpb.Auth/{method}", request.SerializeToString())
+
+    password = secrets.token_hex()
+    for name in (_ROOT, _USER):
+        await call("UserAdd", pb.AuthUserAddRequest(name=name, password=password))
+        await call("RoleAdd", pb.AuthRoleAddRequest(name=name))
+        await call("UserGrantRole", pb.AuthUserGrantRoleRequest(user=name, role=name))
+    everything = auth_pb2.Permission(
+        permType=auth_pb2.Permission.READWRITE, key=b"\0", range_end=b"\0"
+    )
+    grant = pb.AuthRoleGrantPermissionRequest(name=_USER, perm=everything)
+    await call("RoleGrantPermission", grant)
+    await call("AuthEnable", pb.AuthEnableRequest())
+    answer = await call("Authenticate", pb.AuthenticateRequest(name=_USER, password=password))
+    return pb.AuthenticateResponse.FromString(answer).token
