@@ -21,6 +21,7 @@ from racos.mvcc.auth.guard import Gate
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
+    ByUser,
     CodedValue,
     Command,
     Event,
@@ -125,8 +126,9 @@ class Backend(Protocol):
     def submit(self, command: Command, waiting: Waiting) -> None:
         """As `propose`, for whoever needs no future."""
 
-    def submit_all(self, puts: list[Put], waiting: WaitingTogether) -> None:
-        """As `submit`, of puts that are a key and a value each, and nothing else."""
+    def submit_all(self, puts: list[Put] | list[ByUser], waiting: WaitingTogether) -> None:
+        """As `submit`, of puts that are a key and a value each, and nothing else; all may be
+        signed by one caller that `Access.vouch` gave."""
 
     def barrier(self) -> asyncio.Future[None]:
         """Resolves when every write acknowledged anywhere before this call is applied here."""

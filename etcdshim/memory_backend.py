@@ -117,9 +117,9 @@ class MemoryBackend:
     def submit(self, command: Command, waiting: Waiting) -> None:
         self.propose(command).add_done_callback(partial(_pass_on, waiting))
 
-    def submit_all(self, puts: list[Put], waiting: WaitingTogether) -> None:
-        for put, each in zip(puts, waiting.apart(), strict=True):
-            self.submit(put, each)
+    def submit_all(self, puts: list[Put] | list[ByUser], waiting: WaitingTogether) -> None:
+        for place, each in enumerate(waiting.apart()):
+            self.submit(puts[place], each)
 
     def read_all(self, count: int, waiting: Waiting) -> None:  # noqa: ARG002
         self.read(waiting)

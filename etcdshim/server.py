@@ -46,6 +46,7 @@ from racos.errors import MemberRemoved, NotForLearner, ShelfError, Unavailable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
+    ByUser,
     CodedValue,
     Command,
     Event,
@@ -97,7 +98,9 @@ class NodeBackend:
         # Straight through: these are on every request's way.
         self.propose: Callable[[Command], asyncio.Future[Result]] = node.propose
         self.submit: Callable[[Command, Waiting], None] = node.submit
-        self.submit_all: Callable[[list[Put], WaitingTogether], None] = node.submit_all
+        self.submit_all: Callable[[list[Put] | list[ByUser], WaitingTogether], None] = (
+            node.submit_all
+        )
         self.barrier: Callable[[], asyncio.Future[None]] = node.barrier
         self.read: Callable[[Waiting], None] = node.read
         self.range: Callable[[Range], RangeResult] = node.range

@@ -6,7 +6,7 @@ known here alone: first this member catches up with the others.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 
 from etcdshim.accounts.tokens import Tokens
 from etcdshim.backend import Backend
@@ -50,6 +50,20 @@ class Access:
         """Raise an AuthError if the caller may not do or see this, as far as is known here."""
         if self.gate.accounts.enabled:
             self.gate.guard.check(asked, self.caller(call))
+
+    def vouch(self, asked: Iterable[Plain | Range], call: Call) -> Caller | None:
+        """The caller, if it is known here that it may do all of this; else nothing is said yet.
+
+        It names the very users and roles that were asked. So commands that it signs are refused
+        all alike if these have changed by their turn, and else none is for a key of its own."""
+        check = self.gate.guard.check
+        try:
+            caller = self.caller(call)
+            for each in asked:
+                check(each, caller)
+        except AuthError:
+            return None
+        return caller if caller.revision == self.gate.accounts.revision else None
 
     async def admit(self, asked: Range | Txn, call: Call) -> None:
         """Raise an AuthError unless the caller may read this. If that is so, nothing else happens

@@ -23,16 +23,19 @@ from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
 from etcdshim.rpc.burst import Burst
+from etcdshim.rpc.call import Call
 from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall
 from etcdshim.rpc.wire import frame, frame_head, pack_prefix
-from racos.mvcc.auth.errors import UserEmpty
+from racos.mvcc.auth.errors import OldAuthRevision, UserEmpty
 from racos.mvcc.command import (
+    ByUser,
     CodedValue,
     KeyValue,
     Put,
     PutResult,
     Range,
     RangeResult,
+    Txn,
     TxnResult,
 )
 from racos.mvcc.encoding import decode_record
@@ -44,6 +47,7 @@ _NOTHING_ELSE: Final = Range(b"")[1:]
 SERIALIZABLE: Final = b"\x38\x01"  # the field behind a get's key
 _KVS_TAG: Final = b"\x12"
 _ONE_KEY: Final = b"\x20\x01"  # a count of 1
+_OVERTAKEN: Final = (UserEmpty, OldAuthRevision)  # by a change of users and roles: to be sent again
 
 
 class PlainRoute(NamedTuple):
@@ -69,9 +73,9 @@ def plain_routes(
 
 
 class PlainCalls:
-    """Each method says whether the call, or all of a burst, is plain, and was taken. None is,
-    while callers are asked who they are; who was taken before that began is asked when it is
-    answered."""
+    """Each method says whether the call, or all of a burst, is plain, and was taken. While callers
+    are asked who they are, writes are taken from those of whom it is known that they may; who reads
+    is asked when it is answered. Nobody is refused here, as this member may not know all yet."""
 
     __slots__ = (
         "_access",
@@ -93,7 +97,7 @@ class PlainCalls:
         self._size = SizeCheck(limits.max_request_bytes, backend.member_id)
 
     def put(self, call: UnaryCall) -> bool:
-        put = None if self._gate.accounts.enabled else read_put(call.message, call.rest)
+        put = read_put(call.message, call.rest)
         if put is None:
             return False
         check_call(call, self._backend)
@@ -101,11 +105,13 @@ class PlainCalls:
         if not self._size.is_safe(size) or not self._backend.has_room(quota.PUT_BYTES + size):
             return False
         call.answer = self._answer_put
+        if self._gate.accounts.enabled:
+            return self._submit_signed(put, call)
         self._backend.submit(put, call)
         return True
 
     def txn(self, call: UnaryCall) -> bool:
-        if self._gate.accounts.enabled or call.rest or not self._may_write_by_txn:
+        if call.rest or not self._may_write_by_txn:
             return False
         txn = read_txn(call.message, read_put)
         if txn is None:
@@ -116,11 +122,19 @@ class PlainCalls:
         if not self._size.is_safe(len(call.message)) or not self._backend.has_room(cost):
             return False
         call.answer = self._answer_txn
+        if self._gate.accounts.enabled:
+            return self._submit_signed(txn, call)
         self._backend.submit(txn, call)
         return True
 
+    def _submit_signed(self, command: Put | Txn, call: UnaryCall) -> bool:
+        caller = self._access.vouch((command,), call)
+        if caller is not None:
+            self._backend.submit(_new(ByUser, (command, caller)), call)
+        return caller is not None
+
     def range(self, call: UnaryCall) -> bool:
-        if self._gate.accounts.enabled or call.rest:
+        if call.rest:
             return False
         waits = read_get(call.message)
         key = waits or read_get(call.message, SERIALIZABLE)
@@ -136,8 +150,6 @@ class PlainCalls:
 
     def puts(self, burst: Burst) -> bool:
         """Not with a lease: one of them could be gone, and then they do not come to the same."""
-        if self._gate.accounts.enabled:
-            return False
         puts: list[Put] = []
         for put in map(read_put, burst.messages):
             if put is None or put.lease:
@@ -148,14 +160,18 @@ class PlainCalls:
         cost = quota.PUT_BYTES * burst.count + sum(sizes)
         if not self._size.is_safe(max(sizes)) or not self._backend.has_room(cost):
             return False
+        commands: list[Put] | list[ByUser] = puts
+        if self._gate.accounts.enabled:
+            caller = self._access.vouch(puts, burst)
+            if caller is None:
+                return False
+            commands = [_new(ByUser, (put, caller)) for put in puts]
         burst.answers, burst.answer, burst.share = self._answer_puts, self._answer_put, _put_at
-        self._backend.submit_all(puts, burst)
+        self._backend.submit_all(commands, burst)
         return True
 
     def gets(self, burst: Burst) -> bool:
         """Serializable ones do not wait with others: a mix is no burst."""
-        if self._gate.accounts.enabled:
-            return False
         waits = read_get(burst.messages[0])
         keys = list(map(read_get, burst.messages, repeat(b"" if waits else SERIALIZABLE)))
         if not all(keys):
@@ -173,9 +189,9 @@ class PlainCalls:
         return self._headers.framed(first.revision, burst.count)
 
     def _answer_gets(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
-        if self._gate.accounts.enabled:
-            return [None] * burst.count
         keys = burst.messages
+        if self._gate.accounts.enabled and not self._may_read(keys, burst):
+            return [None] * burst.count
         records = self._backend.present(keys)
         header = self._headers.now()
         missing = frame(header)
@@ -193,6 +209,10 @@ class PlainCalls:
                 answers.append(b"".join((prefix, start, length, message, _ONE_KEY)))
         return answers
 
+    def _may_read(self, keys: Sequence[bytes], call: Call) -> bool:
+        asked = [_new(Range, (key, *_NOTHING_ELSE)) for key in keys]
+        return self._access.vouch(asked, call) is not None
+
     def _at_hand(self, header: bytes, kv: KeyValue) -> Answer | None:
         """The answer to a get, unless its value is to be fetched."""
         value = kv.value if isinstance(kv.value, bytes) else self._backend.cached(kv.value)
@@ -200,7 +220,7 @@ class PlainCalls:
 
     def _answer_put(self, call: UnaryCall, outcome: Any) -> bytes | Coroutine[Any, Any, bytes]:
         if type(outcome) is not PutResult:
-            if isinstance(outcome, UserEmpty):
+            if isinstance(outcome, _OVERTAKEN):
                 return self._put_by_user(call)
             raise _failure(outcome)
         return frame(self._headers.encoded(outcome.revision))
@@ -209,7 +229,7 @@ class PlainCalls:
         if type(outcome) is TxnResult:
             answer = written(outcome, self._headers.encoded(outcome.revision))
             return self._answer_other(outcome) if answer is None else frame(answer)
-        if isinstance(outcome, UserEmpty):
+        if isinstance(outcome, _OVERTAKEN):
             return self._txn_by_user(call)
         raise _failure(outcome)
 
@@ -236,7 +256,7 @@ class PlainCalls:
         """All that the call must see is applied here; its message is the key."""
         if outcome is not None:
             raise _failure(outcome)
-        if self._gate.accounts.enabled:
+        if self._gate.accounts.enabled and not self._may_read((call.message,), call):
             return self._get_by_user(call)
         return self._get(call)
 

@@ -46,6 +46,7 @@ class Burst(Call):
         """The heads differ in their timeouts at most. Raises GrpcError if one is malformed."""
         self.path = heads[0].route[0]
         self.header = heads[0].headers.get
+        self.common_name = connection.common_name
         self.count = len(streams)
         self.messages = messages
         self._calls = calls

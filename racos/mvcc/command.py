@@ -115,7 +115,14 @@ class Swaps(NamedTuple):
     reads: Sequence[bool]
 
 
-Many: TypeAlias = Puts | Swaps
+class Signed(NamedTuple):
+    """Puts, or swaps, each of which is a `ByUser` of the same caller."""
+
+    many: Puts | Swaps
+    caller: Caller
+
+
+Many: TypeAlias = Puts | Swaps | Signed
 
 
 class DeleteRange(NamedTuple):

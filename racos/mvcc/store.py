@@ -12,6 +12,7 @@ from types import MappingProxyType
 from typing import Final, TypeAlias
 
 from racos.mvcc.alarms import AlarmTable
+from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.errors import AuthError
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.auth.table import AccountTable
@@ -48,6 +49,7 @@ from racos.mvcc.command import (
     Recode,
     RecodeResult,
     Result,
+    Signed,
     Swaps,
     Txn,
     TxnResult,
@@ -84,7 +86,7 @@ from racos.mvcc.removal import KEYS_PER_STEP, Removal
 from racos.mvcc.shelf import MemoryShelf, Shelf
 from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Mark, Sums, read_sums
-from racos.mvcc.swaps import txn_of, txns_of
+from racos.mvcc.swaps import commands_of, txn_of, txns_of
 from racos.mvcc.txn import (
     FEW_KEYS,
     Removals,
@@ -228,12 +230,37 @@ class Store:
             self.guard.admit(Put(puts.keys[0]))  # nobody has said whose they are
         return self._put_all(puts)
 
-    def swap_all(self, swaps: Swaps, *, want_results: bool) -> list[TxnResult | StoreError]:
+    def swap_all(self, swaps: Swaps, *, want_results: bool) -> list[Result | StoreError]:
         """Apply swaps one after the other; what each came to, or nothing if that is not wanted."""
         if self.alarms.raised or self.accounts.enabled:
             outcomes = [self._try(txn) for txn in txns_of(swaps)]
             return outcomes if want_results else []
-        results: list[TxnResult | StoreError] = []
+        return self._swap_all(swaps, None, want_results)
+
+    def apply_signed(self, signed: Signed, *, want_results: bool) -> Sequence[Result | StoreError]:
+        """As `swap_all`. Neither puts nor swaps change what their caller may do, so that can be
+        asked for all of them first."""
+        many, caller = signed
+        if self.alarms.raised or not self._admits_all(signed):
+            outcomes = [self._try(command) for command in commands_of(signed)]
+            return outcomes if want_results else []
+        if isinstance(many, Swaps):
+            return self._swap_all(many, caller, want_results)
+        revisions = range(self._put_all(many), self.revision + 1)
+        return [_new(PutResult, (each, None)) for each in revisions] if want_results else []
+
+    def _admits_all(self, signed: Signed) -> bool:
+        try:
+            if self.accounts.enabled:
+                self.guard.check_all(signed)
+        except AuthError:
+            return False
+        return True
+
+    def _swap_all(
+        self, swaps: Swaps, caller: Caller | None, want_results: bool
+    ) -> list[Result | StoreError]:
+        results: list[Result | StoreError] = []
         writes: list[_Write] = []  # whose turn has come, and which will succeed
         new: set[bytes] = set()  # of their keys, those that were not live
         touched: set[bytes] = set()  # keys changed since their revisions were looked up
@@ -249,14 +276,15 @@ class Store:
             else:
                 results += self._write_swapped(writes, new, want_results)
                 writes = []
-                results.append(self._try(txn_of(*swap)))
+                txn = txn_of(*swap)
+                results.append(self._try(txn if caller is None else ByUser(txn, caller)))
             touched.add(key)
         results += self._write_swapped(writes, new, want_results)
         return results if want_results else []
 
     def _write_swapped(
         self, writes: Sequence[_Write], new: set[bytes], want_results: bool
-    ) -> list[TxnResult | StoreError]:
+    ) -> list[Result | StoreError]:
         """Put, or delete, keys that differ, each by a revision of its own."""
         if not writes:
             return []
@@ -288,12 +316,12 @@ class Store:
             for number, (_, value, _) in numbered
         ]
 
-    def _try(self, txn: Txn) -> TxnResult | StoreError:
+    def _try(self, command: Command) -> Result | StoreError:
         try:
-            result = self.apply(txn)
+            result = self.apply(command)
         except StoreError as refused:
             return refused
-        assert isinstance(result, TxnResult)
+        assert result is not None
         return result
 
     def prepare(
@@ -330,11 +358,12 @@ class Store:
 
         Only guards that order a coded value against a literal need any.
         """
-        if isinstance(command, ByUser) and self._admits(command):
-            command = command.command
-        if not isinstance(command, Txn) or not orders_values(command):
+        txn = command.command if isinstance(command, ByUser) else command
+        if not isinstance(txn, Txn) or not orders_values(txn):
             return ()
-        return tuple(dict.fromkeys(values_needed(self._index, command)))
+        if isinstance(command, ByUser) and not self._admits(command):
+            return ()
+        return tuple(dict.fromkeys(values_needed(self._index, txn)))
 
     def _admits(self, command: ByUser) -> bool:
         """Whether its caller may do that: else nothing is prepared for it."""

@@ -9,19 +9,24 @@ from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 
 from racos.mvcc.command import (
+    ByUser,
     Command,
     Compare,
     CompareResult,
     CompareTarget,
     DeleteRange,
+    Many,
     Put,
+    Puts,
     Range,
+    Signed,
     Swaps,
     Txn,
     Value,
+    unsigned,
 )
 
-__all__ = ["Swap", "guarded", "joined", "swap_of", "txn_of", "txns_of"]
+__all__ = ["Swap", "commands_of", "guarded", "joined", "swap_of", "txn_of", "txns_of"]
 
 Swap: TypeAlias = tuple[bytes, int, Value | None, int, bool]  # one of each field of `Swaps`
 
@@ -48,6 +53,13 @@ def guarded(change: Put | bytes, revision: int, reads: bool) -> Txn:
 
 def txns_of(swaps: Swaps) -> Iterator[Txn]:
     return map(txn_of, *swaps)
+
+
+def commands_of(many: Many) -> Iterator[Command]:
+    """What it stands for."""
+    if isinstance(many, Signed):
+        return (ByUser(unsigned(each), many.caller) for each in commands_of(many.many))
+    return map(Put, *many) if isinstance(many, Puts) else txns_of(many)
 
 
 def swap_of(command: Command) -> Swap | None:

@@ -36,7 +36,7 @@ from racos.core.read_leases import ReadLeases
 from racos.core.replica import Settings
 from racos.erasure.codec import Codec
 from racos.errors import NotForLearner, RequestTimedOut
-from racos.mvcc.command import CodedValue, Command, Put
+from racos.mvcc.command import ByUser, CodedValue, Command, Put
 from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
@@ -218,8 +218,8 @@ class Driver:
         """A write; its result, or why not, goes to `reply` once it is applied here."""
         self.batcher.add(command, reply, self._clock())
 
-    def submit_all(self, puts: list[Put], replies: Replies) -> None:
-        """As `submit`, of puts that are a key and a value each, and nothing else."""
+    def submit_all(self, puts: list[Put] | list[ByUser], replies: Replies) -> None:
+        """As `submit`, of puts that came together: see `Replies`."""
         self.batcher.add_all(puts, replies, self._clock())
 
     def turn(self, hurried: bool = False) -> bool:

@@ -39,6 +39,7 @@ from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
     Alarm,
     AlarmKind,
+    ByUser,
     CodedValue,
     Command,
     Event,
@@ -328,8 +329,8 @@ class Node:
             self.driver.submit(command, reply)
             self._schedule()
 
-    def submit_all(self, puts: list[Put], replies: Replies) -> None:
-        """As `submit`, of puts that are a key and a value each, and nothing else."""
+    def submit_all(self, puts: list[Put] | list[ByUser], replies: Replies) -> None:
+        """As `submit`, of puts that came together: see `Replies`."""
         if self._stopped:
             replies.set_exception(ServerStopped())
         else:

@@ -10,7 +10,7 @@ from typing import Final
 
 from racos.core.generations import Generations, Regroup
 from racos.core.settings import ROUNDS_MAX
-from racos.mvcc.command import Command, Puts, Swaps
+from racos.mvcc.command import Command, Puts, Signed, Swaps
 from racos.mvcc.compared import Compared
 from racos.mvcc.errors import StoreError
 from racos.mvcc.store import Store
@@ -131,6 +131,8 @@ class State:
                     self.store.put_all(command)
                 elif isinstance(command, Swaps):
                     self.store.swap_all(command, want_results=False)
+                elif isinstance(command, Signed):
+                    self.store.apply_signed(command, want_results=False)
                 else:
                     self._apply_one(command)
         self._steps += 1

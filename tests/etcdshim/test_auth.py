@@ -346,7 +346,9 @@ async def test_who_was_taken_before_callers_were_asked_is_asked_in_the_end() -> 
         with pytest.raises(GrpcError, match=NOBODY):
             await answer
     get = cast(UnaryCall, Taken())  # of one that was taken only the key is left
-    assert not plain["/etcdserverpb.KV/Range"].call(get)
+    assert plain["/etcdserverpb.KV/Range"].call(get)
+    with pytest.raises(GrpcError, match=NOBODY):
+        await get.answer(get, None)
     assert not plain["/etcdserverpb.KV/Put"].call(put)
     assert not plain["/etcdserverpb.KV/Txn"].call(swap)
 

@@ -32,6 +32,7 @@ PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 PATHS = {
     pb.PutRequest: PUT,
     pb.RangeRequest: RANGE,
+    pb.TxnRequest: "/etcdserverpb.KV/Txn",
     pb.DeleteRangeRequest: "/etcdserverpb.KV/DeleteRange",
 }
 LEASE = 7
@@ -95,9 +96,9 @@ class Backend(MemoryBackend):
 class Client:
     """A connection to the services of a backend."""
 
-    def __init__(self, backend=None, calls=BurstCalls, window=1 << 30, **limits):
+    def __init__(self, backend=None, calls=BurstCalls, window=1 << 30, tokens=None, **limits):
         self.backend = backend or Backend()
-        self.app = GrpcApp(Services(self.backend, Limits(**limits)).routes(), plain_http)
+        self.app = GrpcApp(Services(self.backend, Limits(**limits), tokens).routes(), plain_http)
         self.socket = Socket()
         self.closed = []
         self.socket.close = lambda: self.closed.append(True)
@@ -414,7 +415,7 @@ async def test_nobody_is_served_unasked_once_callers_are_asked_who_they_are():
     client.backend.do(AuthSwitch(True)).result()
     streams += client.call(*[put(b"k")] * 3, *[get(b"known")] * 3)
     streams += client.call(*[get(b"known", serializable=True)] * 3)
-    assert client.backend.bursts == {PUT: 3, RANGE: 3}
+    assert client.backend.bursts == {PUT: 3, RANGE: 6}
     assert await client.settle() == dict.fromkeys(
         streams, ("3", "etcdserver: user name is empty", 0)
     )

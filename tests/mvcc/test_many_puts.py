@@ -8,12 +8,21 @@ from collections.abc import Callable
 
 import pytest
 
-from racos.mvcc.auth.commands import AuthSwitch, UserAdd, UserGrant
-from racos.mvcc.auth.errors import UserEmpty
+from racos.mvcc.auth.commands import (
+    AuthSwitch,
+    Caller,
+    PermissionKind,
+    RoleAdd,
+    RoleGrant,
+    UserAdd,
+    UserGrant,
+)
+from racos.mvcc.auth.errors import OldAuthRevision, PermissionDenied, UserEmpty
 from racos.mvcc.command import (
     Alarm,
     AlarmKind,
     AlarmSwitch,
+    ByUser,
     CodedValue,
     Command,
     Compact,
@@ -24,6 +33,7 @@ from racos.mvcc.command import (
     Put,
     Puts,
     Range,
+    Signed,
     Swaps,
     Txn,
     TxnResult,
@@ -32,7 +42,7 @@ from racos.mvcc.command import (
 from racos.mvcc.errors import SpaceExceeded, StoreError
 from racos.mvcc.shelf import KEYS_END, MemoryShelf
 from racos.mvcc.store import Store
-from racos.mvcc.swaps import joined, txns_of
+from racos.mvcc.swaps import commands_of, joined, txns_of
 
 EVERYTHING = Range(b"\0", b"\0")
 KEYS = [b"%d" % number for number in range(30)] + [b"\0", b"1\0", b"1\0\1", b"1\0\xff"]
@@ -212,3 +222,39 @@ def test_a_transaction_of_puts_leaves_what_it_leaves_inside_another(seed):
     assert events_of(flat) == events_of(nested)
     assert referred[0] == referred[1]
     assert (flat.puts, flat.txns) == (nested.puts, nested.txns)
+
+
+def some_change(rng):
+    """Of what the two users may do, or of whether that counts."""
+    role, (key, end) = rng.choice(("ann", "bob")), sorted(rng.choices(KEYS, k=2))
+    grant = RoleGrant(role, rng.randrange(3), key, end)
+    alarm = AlarmSwitch(Alarm(1, AlarmKind.NOSPACE), rng.random() < 0.2)
+    return rng.choice((grant, grant, AuthSwitch(rng.random() < 0.8), alarm, LeaseGrant(7, 60)))
+
+
+def test_what_one_caller_has_signed_comes_to_what_each_of_it_would():
+    seen = Counter()
+    for seed in range(20):
+        rng, many, single = random.Random(seed), Store(), Store()
+        for store in (many, single):
+            for name in ("root", "ann", "bob"):
+                for command in (UserAdd(name, b"-"), RoleAdd(name), UserGrant(name, name)):
+                    store.apply(command)
+            store.apply(RoleGrant("ann", 1 + seed % 2, b"\0", b"\0"))
+            store.apply(RoleGrant("bob", PermissionKind.READWRITE, b"1", b"3"))
+            store.apply(LeaseGrant(8, 60))
+            store.apply(AuthSwitch(True))
+        for _ in range(60):
+            if rng.random() < 0.2:
+                change = ByUser(some_change(rng), Caller("root", many.accounts.revision))
+                assert apply(many, change) == apply(single, change)
+            user = rng.choice(("root", "ann", "ann", "bob", "bob", "nobody"))
+            caller = Caller(user, many.accounts.revision + rng.choice((0, 0, 0, 0, 1, -1)))
+            signed = Signed(some_puts(rng) if rng.random() < 0.4 else some_swaps(rng, many), caller)
+            outcomes = many.apply_signed(signed, want_results=True)
+            wanted = [apply(single, command) for command in commands_of(signed)]
+            assert [type(o) if isinstance(o, StoreError) else o for o in outcomes] == wanted
+            assert many.mark() == single.mark()
+            seen[frozenset(each if isinstance(each, type) else "done" for each in wanted)] += 1
+    for kinds in (["done"], ["done", PermissionDenied], [OldAuthRevision], [SpaceExceeded]):
+        assert seen[frozenset(kinds)] > 3

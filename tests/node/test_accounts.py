@@ -23,6 +23,7 @@ from racos.mvcc.errors import StoreError
 from tests.node.cluster import Cluster
 from tests.node.test_behind import digests, forgetful, settled
 from tests.node.test_healing import large
+from tests.node.test_puts_together import Together, puts, revisions
 
 SETUP: list[Command] = [
     UserAdd("root", b"hash"),
@@ -60,6 +61,26 @@ def test_who_was_away_has_the_same_users_and_asks_as_the_others() -> None:
     with pytest.raises(PermissionDenied):
         cluster.do(1, by(cluster, 1, "ann", Put(b"k", b"x")))
     cluster.do(1, by(cluster, 1, "ann", Put(b"a", b"x")))
+
+
+@pytest.mark.parametrize("size", [1, 3000])
+def test_signed_puts_that_wait_as_one_are_told_their_revisions_or_all_refused(size):
+    cluster = Cluster(3, 1, 2)
+    for command in [RoleAdd("w"), RoleGrant("w", 1, b"a", b"z"), *SETUP]:
+        cluster.do(0, command)
+    cluster.do(0, by(cluster, 0, "root", UserGrant("ann", "w")))
+    first, late = Together(3), Together(2)
+    submit_all = cluster.driver(0).submit_all
+    submit_all([by(cluster, 0, "ann", put) for put in puts(b"abc", size)], first)
+    denied = cluster.submit(0, by(cluster, 0, "ann", Put(b"z", b"1")))
+    cluster.submit(0, by(cluster, 0, "root", RoleAdd("other")))
+    submit_all([by(cluster, 0, "ann", put) for put in puts(b"de", size)], late)
+    cluster.run(0.5)
+    assert isinstance(denied.error, PermissionDenied)
+    assert [type(each.error) for each in late.each] == [OldAuthRevision] * 2
+    told = dict(zip((b"a", b"b", b"c"), [each.get().revision for each in first.each], strict=True))
+    assert [revisions(cluster, lane) for lane in cluster.alive()] == [told] * 3
+    assert cluster.value(1, b"c") == b"c" * size
 
 
 def draw(source: random.Random) -> Plain:

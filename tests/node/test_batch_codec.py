@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+from google.protobuf.message import DecodeError
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from racos.erasure.codec import Codec
 from racos.erasure.verify import check_fragment, check_value
-from racos.mvcc.auth.commands import NOBODY
+from racos.mvcc.auth.commands import NOBODY, Caller
 from racos.mvcc.command import (
     ByUser,
     CodedValue,
@@ -18,6 +20,7 @@ from racos.mvcc.command import (
     Many,
     Put,
     Puts,
+    Signed,
     Swaps,
     Txn,
     Value,
@@ -26,7 +29,7 @@ from racos.mvcc.command import (
 from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.swaps import txn_of
 from racos.node.fragments.local import fragment_digests
-from racos.node.requests import plain_puts, plain_swaps
+from racos.node.requests import plain_puts, plain_swaps, signatures
 from racos.node.requests.batch_codec import (
     BatchEncoder,
     coded_values,
@@ -100,9 +103,11 @@ _swaps = st.builds(
     st.sampled_from([0, 0, 1, 2**62, -1]),
     st.booleans(),
 )
+_callers = st.sampled_from([NOBODY, Caller("ann", 7), Caller("ann", 300), Caller("ä" * 70, 7)])
+_signed = st.builds(ByUser, st.one_of(_plain, _swaps), _callers)
 
 
-@given(st.lists(st.one_of(_plain, _swaps, commands), max_size=5))
+@given(st.lists(st.one_of(_plain, _swaps, _signed, commands), max_size=5))
 @settings(max_examples=200, deadline=None)
 def test_a_descriptor_has_the_bytes_that_protobuf_writes(batch: list[Command]) -> None:
     """So members of every version read it, and logs of every version are read here."""
@@ -175,6 +180,43 @@ def test_damaged_swaps_are_read_as_protobuf_reads_them(
         assert list(command.txn.failure) == read_back
     values = [value for value in (swaps.values if swaps else ()) if isinstance(value, CodedValue)]
     assert [value[3:] for value in values] == [(7, 2, index) for index in range(coded)]
+
+
+@given(st.lists(_signed, min_size=1, max_size=3), st.integers(-160, 20), st.integers(0, 255))
+@settings(max_examples=400, deadline=None)
+def test_damaged_signatures_are_read_as_protobuf_reads_them(batch, place, byte):
+    damaged = bytearray(BatchEncoder(CODEC, 100).prepare(batch).payload.descriptor)
+    damaged[place % len(damaged)] = byte
+    caller, part, end = signatures.strip(bytes(damaged), 0)
+    try:
+        stripped = pb.Batch.FromString(part).commands
+    except DecodeError:
+        with pytest.raises(DecodeError):
+            pb.Batch.FromString(bytes(damaged))
+        return
+    read = [command.by_user for command in pb.Batch.FromString(bytes(damaged[:end])).commands]
+    assert [each.command for each in read] == list(stripped)
+    assert {Caller(each.user, each.revision) for each in read} == {caller} - {None}
+
+
+def test_what_one_caller_writes_stays_together():
+    """And coded values are numbered through all of the batch."""
+    ann, bob, large = Caller("ann", 7), Caller("bob", 7), Put(b"k", bytes(200))
+    swap, lease = txn_of(b"k", 3, bytes(300), 8, True), LeaseGrant(7, 60)
+    batch = [large, *[ByUser(each, ann) for each in (large, Put(b"a", b"1"), swap, swap, lease)]]
+    batch += [ByUser(large, bob), lease, large]
+    encoder = BatchEncoder(CODEC, 100)
+    prepared = encoder.prepare(batch)
+    found = unpack(prepared.payload.descriptor, 7, 2).commands
+    kinds = [Puts, Signed, Signed, ByUser, Signed, LeaseGrant, Puts]
+    assert [type(each) for each in found] == kinds
+    signed = [(each.caller, len(each.many.keys)) for each in found if type(each) is Signed]
+    assert signed == [(ann, 2), (ann, 2), (bob, 1)]
+    values = coded_values(prepared.payload.descriptor, 7, 2)
+    assert [(each.index, each.length) for each in values] == list(
+        enumerate([200, 200, 300, 300, 200, 200])
+    )
+    assert encoder.bind(prepared, 7, 2) == found
 
 
 def test_what_an_api_server_writes_needs_no_objects() -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from racos.backup.source import Source
+from racos.mvcc.auth.commands import RoleGrant
 from racos.mvcc.command import Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.swaps import guarded
 from racos.node.log.records import Kind
@@ -20,6 +21,7 @@ from racos.storage.scan import Scan
 from racos.storage.segment import segment_name
 from racos.storage.vow import Written, write_vow
 from tests.node.cluster import Cluster
+from tests.node.test_accounts import SETUP, by
 from tests.salvage.test_schedules import keep
 
 KEYS = [b"k%d" % number for number in range(8)]
@@ -101,6 +103,16 @@ def test_a_guard_that_orders_a_large_value_needs_its_fragments(tmp_path: Path) -
     assert (found.is_whole, keys) == (True, {b"large", b"won"})
     found, _ = run(members[1])
     assert (found.lost_writes, found.size) == (1, None)
+
+
+def test_what_users_wrote_is_there_and_what_they_were_refused_is_not(tmp_path):
+    cluster = Cluster(3, 1, 2)
+    for command in [*SETUP[:-1], RoleGrant("r", 2, b"a", b"c"), SETUP[-1]]:
+        cluster.do(0, command)
+    for command in (Put(b"a", b"1"), Put(b"x", b"1"), guarded(Put(b"b", bytes(500)), 0, True)):
+        cluster.submit(0, by(cluster, 0, "ann", command))
+    found, keys = run(*left_of(cluster, tmp_path)[1:])
+    assert (found.is_whole, keys) == (True, {b"a", b"b"})
 
 
 def test_what_was_decided_cannot_be_read(members: list[Path]) -> None:

@@ -26,6 +26,8 @@ from racos.mvcc.command import (
     Put,
     Range,
     Recode,
+    Signed,
+    Swaps,
     Txn,
 )
 from racos.mvcc.lease import LeaseTable
@@ -77,6 +79,20 @@ class Guard:
             self.check_lease(asked.id, caller)
         else:
             self.check_root(caller)
+
+    def check_all(self, signed: Signed) -> None:
+        """Raise an AuthError unless `check` would pass each of them in its turn. It may raise
+        though they would: for a key that leaves a lease by one, before another names the lease."""
+        many, caller = signed
+        rights = self._rights(caller)
+        if not rights.is_root:
+            for key in many.keys:
+                rights.write(key)
+        if isinstance(many, Swaps):
+            for key in many.keys:
+                rights.read(key)
+            for lease in filter(None, dict.fromkeys(many.leases)):
+                self.check_lease(lease, caller)
 
     def check_known(self, caller: Caller) -> None:
         """Raise an AuthError for those who have not said who they are."""

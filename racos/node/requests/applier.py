@@ -24,6 +24,8 @@ from racos.mvcc.command import (
     Put,
     PutResult,
     Puts,
+    Result,
+    Signed,
     Swaps,
     Txn,
     unsigned,
@@ -43,6 +45,7 @@ Step = Callable[[], None]
 NOTES_MAX = 4096
 _NOTHING: Final[Mapping[CodedValue, bytes]] = {}
 _LEAVING = (MemberRemove, MemberLeave)
+_EACH_ANSWERED = (Swaps, Signed)  # these may not all come to the same
 
 _new: Final = tuple.__new__  # of a result, without a Python function in between
 
@@ -52,7 +55,7 @@ class DecidedBatch(NamedTuple):
 
     position: int
     commands: Sequence[Command | Many]
-    replies: Sequence[Reply] | None  # one for each of `Puts` and `Swaps`
+    replies: Sequence[Reply] | None  # one for each command that a `Many` stands for
     start: int  # index of the first command that is not applied
     replied: int  # so many replies belong to those before
 
@@ -179,10 +182,8 @@ class Applier:
                 self._put_all(command, replies and replies[replied : replied + count])
                 replied += count
                 continue
-            if isinstance(command, Swaps):
-                count = len(command.keys)
-                self._swap_all(command, replies and replies[replied : replied + count])
-                replied += count
+            if isinstance(command, _EACH_ANSWERED):
+                replied += self._apply_each(command, replies, replied)
                 continue
             reply = replies[replied] if replies is not None else None
             if not isinstance(command, Put):  # others may need something
@@ -223,16 +224,24 @@ class Applier:
             if not reply.done():
                 reply.set_result(_new(PutResult, (revision, None)))
 
-    def _swap_all(self, swaps: Swaps, replies: Sequence[Reply] | None) -> None:
-        self.commands += len(swaps.keys)
-        outcomes = self.store.swap_all(swaps, want_results=bool(replies))
-        for outcome, reply in zip(outcomes, replies or (), strict=True):
+    def _apply_each(self, many: Swaps | Signed, replies: Sequence[Reply] | None, first: int) -> int:
+        """How many commands that was; their replies begin with the `first`."""
+        outcomes: Sequence[Result | StoreError]
+        if isinstance(many, Signed):
+            count = len(many.many.keys)
+            outcomes = self.store.apply_signed(many, want_results=bool(replies))
+        else:
+            count = len(many.keys)
+            outcomes = self.store.swap_all(many, want_results=bool(replies))
+        self.commands += count
+        for outcome, reply in zip(outcomes, (replies or ())[first : first + count], strict=True):
             if reply.done():
                 continue
             if isinstance(outcome, StoreError):
                 reply.set_exception(outcome)
             else:
                 reply.set_result(outcome)
+        return count
 
     def note_again(self) -> None:
         """Compaction has gone on since the last batch, or a long command is done with."""

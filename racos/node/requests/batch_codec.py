@@ -32,17 +32,19 @@ from racos.mvcc.command import (
     Load,
     Many,
     Operation,
+    Plain,
     Put,
     Puts,
     Range,
     Recode,
+    Signed,
     Swaps,
     Txn,
     Value,
     unsigned,
 )
-from racos.mvcc.swaps import Swap, joined, swap_of, txns_of
-from racos.node.requests import config_changes, plain_puts, plain_swaps
+from racos.mvcc.swaps import Swap, commands_of, joined, swap_of
+from racos.node.requests import config_changes, plain_puts, plain_swaps, signatures
 from racos.node.requests.account_codec import decode_accounts, encode_accounts
 from racos.node.requests.command_codec import decode_plain, encode_plain
 from racos.pb import batch_pb2 as pb
@@ -52,7 +54,7 @@ _AnyCommand: TypeAlias = Command | Operation
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _COMMANDS: Final = 0x0A  # the tag of a batch's commands
-_USUAL: Final = [False, False, False]  # of a put: prev_kv, ignore_value, ignore_lease
+_USUAL: Final = (False, False, False)  # of a put: prev_kv, ignore_value, ignore_lease
 # Messages and commands name their fields alike.
 _PUT_OPTIONS: Final = attrgetter(*Put._fields[2:])
 _RANGE_FIELDS: Final = attrgetter(*Range._fields)
@@ -65,7 +67,7 @@ class Prepared(NamedTuple):
     payload: Payload
     values: tuple[CodedValue, ...]  # the coded ones, round and lane not yet known
     plain: bool  # all are puts of a key and a value, as in most batches
-    quick: bool = False  # all are such puts or swaps: `unpack` needs no protobuf
+    quick: bool = False  # to `unpack`: all are such puts or swaps, or some are signed
 
 
 class BatchEncoder:
@@ -82,30 +84,33 @@ class BatchEncoder:
         parts: list[bytes] = []
         values: list[CodedValue] = []
         fragments: dict[int, list[Buffer]] = {}
-        limit, plain, quick = self.inline_limit, bool(commands), bool(commands)
-        for command in commands:
-            if type(command) is Put:
-                key, value, lease, *unusual = command
-                if key and value and unusual == _USUAL:
-                    assert isinstance(value, bytes)
-                    if len(value) <= limit:
-                        parts += plain_puts.encode(key, value, lease)
-                    else:
-                        values.append(self._code(value, len(values), fragments))
-                        parts += plain_puts.encode_coded(key, values[-1], lease)
-                    if lease:
-                        plain = quick = False
-                    continue
-            plain = False
-            if swap := swap_of(command):
+        limit, plain, quick, signed = self.inline_limit, bool(commands), bool(commands), False
+        for each in commands:
+            begin = len(parts)
+            command = each.command if isinstance(each, ByUser) else each
+            if type(command) is Put and command[0] and command[1] and command[3:] == _USUAL:
+                key, value, lease = command[:3]
+                assert isinstance(value, bytes)
+                if len(value) <= limit:
+                    parts += plain_puts.encode(key, value, lease)
+                else:
+                    values.append(self._code(value, len(values), fragments))
+                    parts += plain_puts.encode_coded(key, values[-1], lease)
+                if lease:
+                    plain = quick = False
+            elif swap := swap_of(command):
+                plain = False
                 parts += self._encode_swap(swap, values, fragments)
-                continue
-            quick = False
-            batch = pb.Batch()
-            self._add(batch.commands.add(), command, values, fragments)
-            parts.append(batch.SerializeToString())
+            else:
+                plain = quick = False
+                batch = pb.Batch()
+                self._add(batch.commands.add(), command, values, fragments)
+                parts.append(batch.SerializeToString())
+            if isinstance(each, ByUser):
+                plain, signed = False, True
+                parts[begin:] = signatures.sign(parts[begin:], each.caller)
         payload = Payload(b"".join(parts), bool(values), fragments)
-        return Prepared(tuple(commands), payload, tuple(values), plain, quick)
+        return Prepared(tuple(commands), payload, tuple(values), plain, quick or signed)
 
     def bind(self, prepared: Prepared, round_: int, lane: int) -> Sequence[Command | Many]:
         """What every replica will apply when this slot is decided: see `unpack`."""
@@ -131,8 +136,6 @@ class BatchEncoder:
     def _bind(self, command: Command, values: Iterator[CodedValue]) -> Command:
         if isinstance(command, Put):
             return self._bind_put(command, values)
-        if isinstance(command, ByUser):
-            return command._replace(command=unsigned(self._bind(command.command, values)))
         if isinstance(command, Recode):
             bound = [
                 (index, key, next(values) if len(value) > self.inline_limit else value)
@@ -166,7 +169,7 @@ class BatchEncoder:
     def _add(
         self,
         target: pb.Command,
-        command: Command,
+        command: Plain,
         values: list[CodedValue],
         fragments: dict[int, list[Buffer]],
     ) -> None:
@@ -184,9 +187,6 @@ class BatchEncoder:
             for index, key, value in command.values:
                 put = target.recode.values.add(index=index).put
                 self._add_put(put, Put(key, value), values, fragments)
-        elif isinstance(command, ByUser):
-            target.by_user.user, target.by_user.revision = command.caller
-            self._add(target.by_user.command, command.command, values, fragments)
         else:
             encode_plain(target, command)
 
@@ -332,11 +332,12 @@ class Unpacked(NamedTuple):
     change: Change | Regroup | None
 
 
-def unpack(descriptor: bytes, round_: int, lane: int) -> Unpacked:
-    """A decided batch, its coded values named after their slot."""
+def unpack(descriptor: bytes, round_: int, lane: int, outer: _Namer | None = None) -> Unpacked:
+    """A decided batch, its coded values named after their slot. `outer` counts these in the batch
+    that this is a signed part of."""
     commands: list[Command | Many] = []
     others: list[Command] = []  # that follow each other
-    at = coded = 0
+    at, coded = 0, outer.index if outer else 0
     while at < len(descriptor):
         begin = at
         puts, at, coded = plain_puts.decode(descriptor, round_, lane, at, coded)
@@ -350,16 +351,30 @@ def unpack(descriptor: bytes, round_: int, lane: int) -> Unpacked:
             commands += (*_gather(others), swaps)
             others = []
         elif at == begin:
-            at = _end_of_command(descriptor, begin)
-            batch = pb.Batch.FromString(descriptor[begin:at])
-            if at - begin == len(descriptor):
-                change = config_changes.found_in(batch)
-                if change is not None:
-                    return Unpacked([], change)
             namer = _Namer(round_, lane, coded)
-            others += [_command(command, namer) for command in batch.commands]
+            caller, part, at = (None, b"", at) if outer else signatures.strip(descriptor, at)
+            if caller is not None:
+                signed = unpack(part, round_, lane, namer).commands
+                commands += (*_gather(others), *[_by(caller, each) for each in signed])
+                others = []
+            else:
+                at = _end_of_command(descriptor, begin)
+                batch = pb.Batch.FromString(descriptor[begin:at])
+                is_all = at - begin == len(descriptor) and not outer
+                if is_all and (change := config_changes.found_in(batch)) is not None:
+                    return Unpacked([], change)
+                others += [_command(command, namer) for command in batch.commands]
             coded = namer.index
+    if outer:
+        outer.index = coded
     return _new(Unpacked, (commands + _gather(others) if others else commands, None))
+
+
+def _by(caller: Caller, command: Command | Many) -> ByUser | Signed:
+    if isinstance(command, Puts | Swaps):
+        return Signed(command, caller)
+    assert not isinstance(command, Signed)
+    return ByUser(unsigned(command), caller)
 
 
 def _end_of_command(descriptor: bytes, at: int) -> int:
@@ -397,15 +412,10 @@ def _joined(puts: Iterable[Command]) -> Puts:
 
 
 def one_by_one(commands: Iterable[Command | Many]) -> list[Command]:
-    """Without `Puts` and `Swaps`."""
+    """Without any of `Many`."""
     found: list[Command] = []
     for each in commands:
-        if isinstance(each, Puts):
-            found += map(Put, *each)
-        elif isinstance(each, Swaps):
-            found += txns_of(each)
-        else:
-            found.append(each)
+        found += commands_of(each) if isinstance(each, Many) else (each,)
     return found
 
 

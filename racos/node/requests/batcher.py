@@ -39,6 +39,7 @@ class Reply(Protocol):
 @runtime_checkable
 class Replies(Reply, Protocol):
     """Where the outcomes of puts go that came together, each a key and a value and nothing else.
+    If they are signed, then by one caller, who may do all of them at the revision that it names.
 
     Such puts, one after the other, all come to the same, and have revisions that follow each other:
     so the outcome of the first says all, and after it this is `done`. They stay together in one
@@ -72,7 +73,7 @@ class Limits(NamedTuple):
 class Pending(NamedTuple):
     """One command that waits; or puts that came together, with their `Replies`."""
 
-    command: Command | list[Put]
+    command: Command | list[Put] | list[ByUser]
     reply: Reply
     size: int  # bytes, roughly
     deadline: float
@@ -166,16 +167,21 @@ class Batcher:
             or self.commands >= self.limits.batch_commands
         )
 
-    def add_all(self, puts: list[Put], replies: Replies, now: float) -> None:
+    def add_all(self, puts: list[Put] | list[ByUser], replies: Replies, now: float) -> None:
         """As `add`, of each."""
         limits = self.limits
-        size = sum([_PUT_BYTES + len(put[0]) + len(put[1]) for put in puts])
+        size = sum(
+            [
+                _PUT_BYTES + len(put[0]) + len(put[1]) if type(put) is Put else size_of(put)
+                for put in puts
+            ]
+        )
         if (
             self.commands + len(puts) > limits.waiting_commands
             or self.waiting_bytes + size > limits.waiting_bytes
         ):
-            for put, reply in zip(puts, replies.apart(), strict=True):
-                self.add(put, reply, now)
+            for place, reply in enumerate(replies.apart()):
+                self.add(puts[place], reply, now)
             return
         if not self.waiting:
             self.pacing.began(now)
@@ -302,7 +308,7 @@ def _count(pending: Pending) -> int:
     return len(pending.command) if isinstance(pending.command, list) else 1
 
 
-def _apart(puts: Sequence[Put], replies: Replies, deadline: float) -> list[Pending]:
+def _apart(puts: Sequence[Command], replies: Replies, deadline: float) -> list[Pending]:
     pairs = zip(puts, replies.apart(), strict=True)
     return [Pending(put, reply, size_of(put), deadline) for put, reply in pairs]
 
