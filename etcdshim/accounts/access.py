@@ -70,6 +70,14 @@ class Access:
         before the caller of this goes on."""
         await self._demand(call, lambda guard, caller: guard.check(asked, caller))
 
+    def passes(self, call: Call, check: Callable[[Guard, Caller], None]) -> bool:
+        """Whether it is known here that the caller passes a check. If not, ask `demand`."""
+        try:
+            check(self.gate.guard, self.caller(call))
+        except AuthError:
+            return False
+        return True
+
     async def demand(self, call: Call, check: Callable[[Guard, Caller], None]) -> None:
         """Raise GrpcError unless the caller passes a check."""
         try:

@@ -192,7 +192,10 @@ class _KeepAliveStream:
 
     def _serve_now(self, request: pb.LeaseKeepAliveRequest) -> bool:
         """Serve a request, unless it has to wait."""
-        if self._access.gate.accounts.enabled or len(self._asked) >= self._waiting_max:
+        if len(self._asked) >= self._waiting_max:
+            return False
+        is_asked = self._access.gate.accounts.enabled
+        if is_asked and not self._access.passes(self._stream, partial(_may_renew, request.ID)):
             return False
         self._serve(request.ID)
         return True

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import deque
+from functools import partial
 from typing import TypeAlias
 
 from etcdshim.accounts.access import Access
@@ -31,6 +32,8 @@ from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import Sweep, read_history
 from etcdshim.watches.hub import Hub, Watcher, Watchers
 from racos.errors import NotForLearner, RequestTimedOut, Unavailable
+from racos.mvcc.auth.commands import Caller
+from racos.mvcc.auth.guard import Guard
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
 
@@ -140,8 +143,12 @@ class WatchSession:
 
     def _serve_now(self, request: pb.WatchRequest) -> bool:
         """Serve a request, unless it has to wait."""
-        if self._access.gate.accounts.enabled or not self._room.is_set():
+        if not self._room.is_set():
             return False
+        if self._access.gate.accounts.enabled and request.HasField("create_request"):
+            check = partial(_may_watch, request.create_request)
+            if not self._access.passes(self._stream, check):
+                return False
         self._serve(request, None)
         return True
 
@@ -158,11 +165,8 @@ class WatchSession:
 
     async def _why_denied(self, request: pb.WatchCreateRequest) -> str | None:
         """The status that would refuse its caller a read of the same keys, as Go prints it."""
-        wanted = Range(request.key or b"\0", request.range_end)
         try:
-            await self._access.demand(
-                self._stream, lambda guard, caller: guard.check(wanted, caller)
-            )
+            await self._access.demand(self._stream, partial(_may_watch, request))
         except GrpcError as error:
             code = _CODES.get(error.code, "Unavailable")
             return f"rpc error: code = {code} desc = {error.message}"
@@ -366,3 +370,7 @@ class WatchSession:
         for watcher in tuple(self._watchers.values()):
             self._remove(watcher)
         self._outbox.clear()
+
+
+def _may_watch(request: pb.WatchCreateRequest, guard: Guard, caller: Caller) -> None:
+    guard.check(Range(request.key or b"\0", request.range_end), caller)

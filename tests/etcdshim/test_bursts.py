@@ -32,6 +32,8 @@ PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 PATHS = {
     pb.PutRequest: PUT,
     pb.RangeRequest: RANGE,
+    pb.WatchRequest: "/etcdserverpb.Watch/Watch",
+    pb.LeaseKeepAliveRequest: "/etcdserverpb.Lease/LeaseKeepAlive",
     pb.TxnRequest: "/etcdserverpb.KV/Txn",
     pb.DeleteRangeRequest: "/etcdserverpb.KV/DeleteRange",
 }
@@ -102,7 +104,8 @@ class Client:
         self.socket = Socket()
         self.closed = []
         self.socket.close = lambda: self.closed.append(True)
-        self.connection = Connection(Serving(None, calls(self.app), 1000, 1 << 24, lambda _: None))
+        serving = Serving(self.app, calls(self.app), 1000, 1 << 24, lambda _: None)
+        self.connection = Connection(serving)
         self.connection.connection_made(self.socket)
         self.send(frames.PREFACE + frames.settings({frames.INITIAL_WINDOW_SIZE: 1 << 20}))
         if window:

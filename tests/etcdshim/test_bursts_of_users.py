@@ -1,10 +1,13 @@
 """Plain calls of users have the short way too, and nobody gets more by it than it may."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
 
+from etcdshim.http2 import frames
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.rpc.wire import frame
 from racos.mvcc.auth.commands import (
     AuthSwitch,
     Caller,
@@ -15,8 +18,8 @@ from racos.mvcc.auth.commands import (
     UserAdd,
     UserGrant,
 )
-from racos.mvcc.command import Put, Range
-from tests.etcdshim.test_bursts import PUT, RANGE, Backend, Client, get, put, revision_of
+from racos.mvcc.command import LeaseGrant, Put, Range
+from tests.etcdshim.test_bursts import LEASE, PUT, RANGE, Backend, Client, get, put, revision_of
 
 OK, DENIED, NO_TOKEN = "0", "7", "16"
 ANN = [(b"token", b"ann")]
@@ -57,6 +60,16 @@ class Ann(Client):
     async def codes(self, streams):
         ends = await self.settle()
         return [ends[stream][0] for stream in streams]
+
+    async def tell(self, *requests):
+        """On one stream, each when the server waits for it."""
+        head = self.frames(requests[0], self.metadata, b"")[: -frames.FRAME_HEADER_SIZE]
+        bodies = [frame(request.SerializeToString()) for request in requests]
+        for data in (head, *[frames.frame(frames.DATA, 0, self.stream, each) for each in bodies]):
+            self.send(data)
+            for _ in range(20):
+                self.backend.turn()
+                await asyncio.sleep(0)
 
     def stored(self):
         return {kv.key: kv.mod_revision for kv in self.backend.range(Range(b"a", b"w")).kvs}
@@ -134,3 +147,25 @@ async def test_a_bad_token_has_no_short_way():
     streams = ann.ask(*[put(b"a")] * 3, *[get(b"a")] * 3, create(b"b"))
     assert await ann.codes(streams) == [NO_TOKEN] * 7
     assert not ann.stored()
+
+
+@pytest.mark.parametrize(("key", "is_refused"), [(b"a", False), (b"w", True)])
+async def test_a_watch_on_an_open_stream_needs_the_right_to_read(key, is_refused):
+    ann = await Ann().set_up()
+    await ann.tell(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=key)))
+    ann.manage(Put(key, b"news"))
+    await ann.settle()
+    written = b"".join(ann.socket.written)
+    assert (b"permission denied" in written, b"news" in written) == (is_refused, not is_refused)
+    ann.connection.connection_lost(None)
+    await ann.settle()
+
+
+async def test_a_keep_alive_on_an_open_stream_needs_the_right_to_write():
+    ann = await Ann().set_up()
+    ann.manage(LeaseGrant(8, 60), Put(b"a", b"v", LEASE), Put(b"x", b"v", 8))
+    renewed = []
+    ann.backend.keep_alive = lambda id_: renewed.append(id_) or asyncio.Future()
+    await ann.tell(*[pb.LeaseKeepAliveRequest(ID=each) for each in (LEASE, 8)])
+    assert renewed == [LEASE]
+    assert b"permission denied" in b"".join(ann.socket.written)
