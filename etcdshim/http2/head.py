@@ -125,7 +125,7 @@ class Heads:
             before, _, after = parts
             if (before, after) not in self._timed:
                 self._timed[before, after] = None
-            elif self._are_fields(before):
+            elif self._timed[before, after] is None and self._are_fields(before):
                 self._timed[before, after] = head
         return head
 
