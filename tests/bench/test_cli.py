@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +16,9 @@ from bench.cases import USUAL, Case
 from bench.cli import app
 from bench.compare import Plan
 from bench.drive import BenchError
+from bench.probe import ask
 from bench.store import StorePlan
+from bench.users import logged_in
 from cluster.supervisor import Supervisor
 from racos import __version__
 from tests.cluster.standin import free_base_port
@@ -215,13 +219,25 @@ def test_both_systems_with_tls(tmp_path: Path) -> None:
 
 @pytest.mark.process
 @pytest.mark.slow
-def test_both_systems_with_users(tmp_path):
+def test_both_systems_with_users(tmp_path, monkeypatch):
+    refusals = []
+
+    @contextmanager
+    def checked(endpoint):
+        with logged_in(endpoint):
+            with pytest.raises(ConnectionError) as refused:  # that is for root alone
+                asyncio.run(ask(endpoint, "/etcdserverpb.Auth/UserList", b""))
+            refusals.append(str(refused.value))
+            yield
+
+    monkeypatch.setattr("bench.compare.logged_in", checked)
     result = invoke(
         *("put", "--auth", "--nodes=1", "--clients=4", "--processes=2", "--seconds=0.3"),
         *("--warm-up=0.1", "--repetitions=1", "--data-dir", str(tmp_path)),
     )
     assert result.exit_code == 0, result.stderr
     assert "1 node with users" in result.stdout
+    assert refusals == ["status 7: etcdserver: permission denied"] * 2
 
 
 @pytest.mark.process
