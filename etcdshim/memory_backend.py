@@ -118,8 +118,9 @@ class MemoryBackend:
         self.propose(command).add_done_callback(partial(_pass_on, waiting))
 
     def submit_all(self, puts: list[Put] | list[ByUser], waiting: WaitingTogether) -> None:
-        for place, each in enumerate(waiting.apart()):
-            self.submit(puts[place], each)
+        commands: Sequence[Command] = puts
+        for put, each in zip(commands, waiting.apart(), strict=True):
+            self.submit(put, each)
 
     def read_all(self, count: int, waiting: Waiting) -> None:  # noqa: ARG002
         self.read(waiting)

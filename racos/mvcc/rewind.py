@@ -26,7 +26,7 @@ from racos.mvcc.steps import Steps
 _CHANGES_PER_KEY: Final = 4  # to pass so many costs less than to scan one key of the range
 _FEW: Final = 64  # keys, or changes
 _FEW_VERSIONS: Final = 256
-_HANDFUL: Final = 16  # versions: to pass them costs less than to undo even one change
+_HANDFUL: Final = 16  # versions, where few changes would have to be undone instead
 
 
 class RewoundRange:

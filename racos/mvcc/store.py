@@ -241,21 +241,13 @@ class Store:
         """As `swap_all`. Neither puts nor swaps change what their caller may do, so that can be
         asked for all of them first."""
         many, caller = signed
-        if self.alarms.raised or not self._admits_all(signed):
+        if self.alarms.raised or not self._admits(signed):
             outcomes = [self._try(command) for command in commands_of(signed)]
             return outcomes if want_results else []
         if isinstance(many, Swaps):
             return self._swap_all(many, caller, want_results)
         revisions = range(self._put_all(many), self.revision + 1)
         return [_new(PutResult, (each, None)) for each in revisions] if want_results else []
-
-    def _admits_all(self, signed: Signed) -> bool:
-        try:
-            if self.accounts.enabled:
-                self.guard.check_all(signed)
-        except AuthError:
-            return False
-        return True
 
     def _swap_all(
         self, swaps: Swaps, caller: Caller | None, want_results: bool
@@ -358,17 +350,21 @@ class Store:
 
         Only guards that order a coded value against a literal need any.
         """
-        txn = command.command if isinstance(command, ByUser) else command
+        txn = unsigned(command)
         if not isinstance(txn, Txn) or not orders_values(txn):
             return ()
         if isinstance(command, ByUser) and not self._admits(command):
             return ()
         return tuple(dict.fromkeys(values_needed(self._index, txn)))
 
-    def _admits(self, command: ByUser) -> bool:
-        """Whether its caller may do that: else nothing is prepared for it."""
+    def _admits(self, command: ByUser | Signed) -> bool:
+        """Whether its caller may do all of that: else nothing is prepared, or done together."""
+        if not self.accounts.enabled:
+            return True
         try:
-            if self.accounts.enabled:
+            if isinstance(command, Signed):
+                self.guard.check_all(command)
+            else:
                 self.guard.admit(command)
         except AuthError:
             return False

@@ -180,8 +180,9 @@ class Batcher:
             self.commands + len(puts) > limits.waiting_commands
             or self.waiting_bytes + size > limits.waiting_bytes
         ):
-            for place, reply in enumerate(replies.apart()):
-                self.add(puts[place], reply, now)
+            commands: Sequence[Command] = puts
+            for put, reply in zip(commands, replies.apart(), strict=True):
+                self.add(put, reply, now)
             return
         if not self.waiting:
             self.pacing.began(now)
