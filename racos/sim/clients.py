@@ -8,7 +8,10 @@ from functools import partial
 
 from racos.erasure.verify import digest
 from racos.errors import Corrupt, TooManyRequests
+from racos.mvcc.auth.commands import Caller
+from racos.mvcc.auth.errors import AuthError
 from racos.mvcc.command import (
+    ByUser,
     CodedValue,
     Command,
     Compact,
@@ -20,9 +23,12 @@ from racos.mvcc.command import (
     Range,
     Result,
     Txn,
+    unsigned,
 )
 from racos.mvcc.errors import Compacted, StoreError
+from racos.mvcc.swaps import guarded
 from racos.node.driver import Driver
+from racos.sim.administrator import user_of
 from racos.sim.checks.watch import Stream
 from racos.sim.events import Events
 from racos.sim.history import (
@@ -48,6 +54,7 @@ class Record:
         self.calls: list[Call] = []
         self.heads: dict[bytes, int] = {}  # digest of a value -> call
         self.values: dict[bytes, bytes] = {}  # digest of a value -> value
+        self.deletions: set[Txn] = set()  # swaps that delete: each is sent once (see `Names`)
 
 
 class Reply:
@@ -146,6 +153,7 @@ class Client:
         self._source = random.Random(f"client {number} {options.seed}")
         self._lane = self._source.randrange(options.nodes)
         self._revision = 1  # the highest seen
+        self._user = user_of(number, options.users)
         events.after(self._pause(), self.step)
 
     def _pause(self) -> float:
@@ -168,24 +176,63 @@ class Client:
         if self._source.random() < self._reads:
             self.read(machine, self._draw_range(), linearizable=self._source.random() < 0.7)
         elif self.fellows and self._source.random() < self.options.bursts:
-            self._put_together(machine)
+            together = self._race if self._wants_swap() and self.number % 2 else self._put_together
+            together(machine)
         else:
             self.write(machine, self._draw_command(len(self._record.calls)))
 
     def _put_together(self, machine: Machine) -> None:
         """With those of its fellows that wait for nothing."""
         puts, replies = [], []
-        for client in self.fellows:
-            if client.open is None and not client.stopped:
-                puts.append(client.draw_put(len(self._record.calls)))
-                replies.append(Reply(client, client._begin(machine, puts[-1])))
-        machine.call(lambda driver: driver.submit_all(puts, Replies(replies)))
+        for client in self._idle_fellows():
+            puts.append(client.draw_put(len(self._record.calls)))
+            replies.append(Reply(client, client._begin(machine, puts[-1])))
+        machine.call(partial(self._submit_all, puts, replies))
+
+    def _race(self, machine: Machine) -> None:
+        """Those fellows all swap one key, as the node has it now: one at most may win."""
+        assert machine.driver is not None
+        key = self._key()
+        seen = max(
+            (kv.mod_revision for kv in machine.driver.store.range(Range(key)).kvs), default=0
+        )
+        for client in self._idle_fellows():
+            put = client.draw_put(len(self._record.calls))._replace(key=key)
+            client.write(machine, client._bare_swap(put, seen))
+
+    def _idle_fellows(self) -> list[Client]:
+        return [client for client in self.fellows if client.open is None and not client.stopped]
 
     def write(self, machine: Machine, command: Command) -> Call:
         call = self._begin(machine, command)
-        reply = Reply(self, call)
-        machine.call(lambda driver: driver.submit(command, reply))
+        machine.call(partial(self._submit, command, Reply(self, call)))
         return call
+
+    def _submit_all(self, puts: list[Put], replies: list[Reply], driver: Driver) -> None:
+        """As the services do: a user's puts stay together only if the node would allow them all."""
+        caller = self._caller(driver)
+        if caller is None:
+            driver.submit_all(puts, Replies(replies))
+        elif all(_is_allowed(put, caller, driver) for put in puts):
+            for reply in replies:
+                reply.call.caller = caller
+            driver.submit_all([ByUser(put, caller) for put in puts], Replies(replies))
+        else:
+            for put, reply in zip(puts, replies, strict=True):
+                self._submit(put, reply, driver)
+
+    def _submit(self, command: Command, reply: Reply, driver: Driver) -> None:
+        """Also what the services would refuse at once: every replica has to, by itself."""
+        caller = reply.call.caller = self._caller(driver)
+        if caller is not None:
+            # Their check leaves something in one replica's guard, which must change no verdict.
+            _is_allowed(command, caller, driver)
+            command = ByUser(unsigned(command), caller)
+        driver.submit(command, reply)
+
+    def _caller(self, driver: Driver) -> Caller | None:
+        accounts = driver.store.accounts
+        return Caller(self._user, accounts.revision) if accounts.enabled else None
 
     def read(self, machine: Machine, request: Range, *, linearizable: bool) -> Call:
         call = self._begin(machine, request)
@@ -305,9 +352,19 @@ class Client:
             return self.draw_put(number, prev_kv=source.random() < 0.3)
         if kind < 0.75:
             return name_delete(self._key(), number, source.random() < 0.5)
+        if self._wants_swap():
+            near = source.choice((0, max(0, self._revision - source.randrange(3))))
+            return self._bare_swap(self.draw_put(number), near)
         success = (self.draw_put(number), Range(b"k", b"l", serializable=True))
         failure = (name_delete(self._key(), number, True), Range(self._key()))
         return name_txn(number, Txn((self._draw_compare(),), success, failure))
+
+    def _wants_swap(self) -> bool:
+        return self.options.swaps > 0 and self._source.random() < self.options.swaps
+
+    def _bare_swap(self, change: Put | bytes, revision: int) -> Txn:
+        """With no guard that names the call, which would keep it from the short way."""
+        return guarded(change, revision, self._source.random() < 0.8)
 
     def _draw_compare(self) -> Compare:
         source = self._source
@@ -320,6 +377,14 @@ class Client:
             return Compare(result, CompareTarget.VERSION, self._key(), source.randrange(4))
         literal = b"%d" % source.randrange(len(self._record.calls) + 1)
         return Compare(result, CompareTarget.VALUE, self._key(), literal)
+
+
+def _is_allowed(command: Command, caller: Caller, driver: Driver) -> bool:
+    try:
+        driver.store.guard.check(unsigned(command), caller)
+    except AuthError:
+        return False
+    return True
 
 
 class Watcher:

@@ -93,6 +93,13 @@ class Controller(Client):
         """The change, if the key is as it was seen last; else a look at it."""
         known = self._cache.get(key)
         seen = 0 if known is None else known.mod_revision
+        if self._wants_swap():
+            swap = self._bare_swap(change if isinstance(change, Put) else key, seen)
+            if isinstance(change, Put):
+                return swap
+            if swap not in self._record.deletions:
+                self._record.deletions.add(swap)
+                return swap
         guards = [Compare(CompareResult.EQUAL, CompareTarget.MOD, key, seen)]
         if self._source.random() < _ORDERED_SHARE:  # a large value has to be fetched for that
             guards.append(Compare(CompareResult.GREATER, CompareTarget.VALUE, self._key(), b"1"))
@@ -109,14 +116,19 @@ class Controller(Client):
             if call.request is self._page:
                 self._page = _next_page(call.request, answer)
         elif isinstance(answer, TxnResult) and isinstance(call.request, Txn):
-            self._cache.pop(call.request.compare[0].key, None)
-            found = answer.responses[-1]
-            assert isinstance(found, RangeResult)
-            self._remember(found)
+            self._learn_of_swap(call.request, answer)
         elif answer == "LeaseNotFound":
             self._lease = 0
         elif call.request is self._page:
             self._page = None  # compacted meanwhile, or it is not known why
+
+    def _learn_of_swap(self, swap: Txn, answer: TxnResult) -> None:
+        key, change = swap.compare[0].key, swap.success[0]
+        self._cache.pop(key, None)
+        if answer.responses and isinstance(found := answer.responses[-1], RangeResult):
+            self._remember(found)
+        elif answer.succeeded and isinstance(change, Put):
+            self._cache[key] = KeyValue(key, 0, answer.revision, 0, change.value, change.lease)
 
     def _remember(self, found: RangeResult) -> None:
         self._cache.update((kv.key, kv) for kv in found.kvs)

@@ -24,7 +24,7 @@ from typing import Any, cast
 from racos.core.messages import Buffer, Message, Payload, Record
 from racos.core.quorum import Quorum
 from racos.core.replica import Replica
-from racos.mvcc.command import Command, Recode, Result
+from racos.mvcc.command import Command, Recode, Result, unsigned
 from racos.mvcc.members.commands import (
     MemberAdd,
     MemberCommand,
@@ -38,6 +38,7 @@ from racos.node.driver import Driver
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
 from racos.node.requests import batch_codec as batches
+from racos.sim.administrator import by_root
 from racos.sim.checks.agreement import Agreement
 from racos.sim.disk import SimDisk
 from racos.sim.machine import SECRET, Machine
@@ -282,7 +283,7 @@ class GrowingWorld(World):
         found = MembersFound(tuple([each for each in machine.known.positions if each is not None]))
         answer = _Answer(self, joining, command)
         machine.call(lambda driver: driver.submit(found, _Answer(self, None, found)))
-        machine.call(lambda driver: driver.submit(command, answer))
+        machine.call(lambda driver: driver.submit(by_root(command, driver), answer))
         self.events.after(ANSWER_SECONDS, self._ask_again, joining, command)
 
     def _ask_again(self, joining: GrowingMachine | None, command: Command) -> None:
@@ -355,12 +356,11 @@ class GrowingWorld(World):
         ]
 
     def _is_lonely(self, machine: GrowingMachine) -> bool:
-        """Whether it has no state yet, and all have left whom it was told of. Its operator has to
-        begin anew with it then (docs/members.md)."""
+        """Whether all have left of whom it knows. Its operator has to begin anew with it then
+        (docs/members.md)."""
         others = self._acquaintances(machine)
         return (
             machine.driver is not None
-            and machine.is_new
             and bool(others)
             and all(machine.peer(other.member_id) is None for other in others)
         )
@@ -418,7 +418,7 @@ class GrowingWorld(World):
         for position, descriptor in self.agreement.truth():
             slot = newest.catalog.slot(position)
             for command in batches.decode(descriptor, *slot):
-                if not isinstance(command, Recode | MemberCommand):
+                if not isinstance(unsigned(command), Recode | MemberCommand):
                     yield position, command
 
     def _judge(self, core: tuple[int, ...]) -> None:

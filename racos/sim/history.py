@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import NamedTuple, TypeAlias
 
+from racos.mvcc.auth.commands import Caller
 from racos.mvcc.command import (
     Command,
     Compare,
@@ -19,6 +21,7 @@ from racos.mvcc.command import (
     Range,
     Result,
     Txn,
+    unsigned,
 )
 
 
@@ -53,6 +56,7 @@ class Call:
     returned_at: float | None = None
     outcome: Outcome = Outcome.OPEN
     answer: Answer = None
+    caller: Caller | None = None  # commands only, if the node asked had users
     linearizable: bool = True  # reads only
     revision: int = 0  # the state that a read saw
     compacted: int = -1  # the node's compaction revision then
@@ -69,6 +73,7 @@ class Call:
 
 
 _MARK = b"~"
+_CALL = b"call/"
 
 
 def name_put(number: int, filler: int) -> bytes:
@@ -87,7 +92,7 @@ def name_delete(key: bytes, number: int, prev_kv: bool) -> DeleteRange:
 
 def name_txn(number: int, txn: Txn) -> Txn:
     """The transaction with a guard that always holds and names the call."""
-    guard = Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"call/%d" % number, 0)
+    guard = Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"%b%d" % (_CALL, number), 0)
     return txn._replace(compare=(*txn.compare, guard))
 
 
@@ -99,8 +104,8 @@ def lease_id(number: int) -> int:
 def number_of(
     command: Command, heads: dict[bytes, int], revocations: dict[int, int] | None = None
 ) -> int | None:
-    """The call a decided command came from; None for compactions, which have no name, and for
-    renewals and expiries, which nodes propose.
+    """The call a decided command came from; None for compactions and changes of users, which have
+    no name, and for renewals and expiries, which nodes propose.
 
     `heads` maps the digest of each coded value to its call; `revocations` each lease to the call
     that revokes it.
@@ -113,12 +118,46 @@ def number_of(
     if isinstance(command, DeleteRange):
         return int(command.range_end.rpartition(b"\0")[2])
     if isinstance(command, Txn):
-        return int(command.compare[-1].key.rpartition(b"/")[2])
+        _, named, number = command.compare[-1].key.partition(_CALL)
+        if named:
+            return int(number)
+        change = command.success[0]  # of a swap
+        assert isinstance(change, Put)
+        return number_of(change, heads)
     if isinstance(command, LeaseGrant):
         return command.id - 1
     if isinstance(command, LeaseRevoke):
         return (revocations or {})[command.id]
     return None
+
+
+class Names:
+    """Finds the call of a command, of those too that have no room for a name: the revocation of a
+    lease, and a swap that deletes. No two calls send the same one of these."""
+
+    def __init__(self, calls: Sequence[Call], heads: dict[bytes, int]) -> None:
+        self._calls = calls
+        self._heads = heads
+        self._looked = 0  # so many calls are known here
+        self._revocations: dict[int, int] = {}
+        self._deletions: dict[Txn, int] = {}
+
+    def of(self, command: Command) -> int | None:
+        """As `number_of`."""
+        for call in self._calls[self._looked :]:
+            if isinstance(call.request, LeaseRevoke):
+                self._revocations[call.request.id] = call.number
+            elif isinstance(call.request, Txn) and _is_bare_deletion(call.request):
+                self._deletions[call.request] = call.number
+        self._looked = len(self._calls)
+        plain = unsigned(command)
+        if isinstance(plain, Txn) and _is_bare_deletion(plain):
+            return self._deletions[plain]
+        return number_of(plain, self._heads, self._revocations)
+
+
+def _is_bare_deletion(txn: Txn) -> bool:
+    return not txn.compare[-1].key.startswith(_CALL) and isinstance(txn.success[0], DeleteRange)
 
 
 def same_kv(actual: KeyValue | None, expected: KeyValue | None, digests: dict[bytes, int]) -> bool:

@@ -92,6 +92,8 @@ class Holder(Client):
 
     def _attach_if_new(self, number: int) -> Txn:
         put = self._attach(number)
+        if self._wants_swap():
+            return self._bare_swap(put, 0)
         absent = Compare(CompareResult.EQUAL, CompareTarget.VERSION, put.key, 0)
         return name_txn(number, Txn((absent,), (put,)))
 

@@ -1,7 +1,7 @@
 """A sequential key-value store, as plain as can be: what one client alone would see.
 
 Covers what the simulated clients ask: puts, deletes, transactions of ranges, puts and deletes
-guarded by compares, leases, compaction, and reads at any revision kept.
+guarded by compares, leases, compaction, users, and reads at any revision kept.
 """
 
 from __future__ import annotations
@@ -12,8 +12,11 @@ from typing import NamedTuple
 
 from sortedcontainers import SortedDict  # type: ignore[import-untyped]
 
+from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
     AlarmSwitch,
+    AuthResult,
+    ByUser,
     Command,
     Compact,
     CompactResult,
@@ -42,6 +45,7 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.sim.lease_model import LeaseModel
+from racos.sim.user_model import UserModel
 
 
 class Refused(NamedTuple):
@@ -58,12 +62,21 @@ class Model:
         self.compacted = -1
         self.events: dict[int, list[Event]] = {}  # by revision
         self.leases = LeaseModel()
+        self.users = UserModel(self.leases)
         self.place = -1  # of the command applied last, in the order
         self._live: SortedDict[bytes, KeyValue] = SortedDict()
         self._versions: SortedDict[bytes, tuple[list[int], list[KeyValue | None]]] = SortedDict()
 
     def apply(self, command: Command) -> Result | Refused:
         self.place += 1
+        caller = None
+        if isinstance(command, ByUser):
+            command, caller = command
+        if refusal := self.users.refusal(command, caller):
+            return Refused(refusal)
+        if isinstance(command, AuthCommand):
+            self.users.change(command)
+            return AuthResult(self.revision)
         if isinstance(command, Compact):
             return self._compact(command.revision)
         assert not isinstance(command, AlarmSwitch | Load), "simulated clients send none"

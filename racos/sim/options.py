@@ -75,6 +75,8 @@ class Options:
     reads: float = 0.4  # share of operations
     readers: int = 0  # of the clients, those that only read
     bursts: float = 0.0  # share of writes: a put that comes with those of all clients that are idle
+    swaps: float = 0.0  # share of transactions that are a compare-and-swap and nothing else
+    users: int = 0  # besides root; 0: nobody is asked who they are
     large: float = 0.2  # share of values above the inline limit
     large_bytes: int = 4000
     inline_limit: int = 256
@@ -194,7 +196,8 @@ def draw(seed: int) -> Options:
     lanes = random.Random(f"lanes {seed}")
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
-    return _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
+    options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
+    return _signed(_swapping(options))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -236,6 +239,20 @@ def _shared(options: Options) -> Options:
     """In a part of the worlds clients share a connection, and their puts come in bursts."""
     source = random.Random(f"bursts {options.seed}")
     return replace(options, bursts=0.3) if source.random() < 0.15 else options
+
+
+def _swapping(options: Options) -> Options:
+    """In a part of the worlds most transactions are such as take the short way."""
+    source = random.Random(f"swaps {options.seed}")
+    return replace(options, swaps=0.8) if source.random() < 0.4 else options
+
+
+def _signed(options: Options) -> Options:
+    """In a part of the worlds clients are users, whose permissions change."""
+    source = random.Random(f"users {options.seed}")
+    if source.random() >= 0.15:
+        return options
+    return replace(options, users=source.randint(1, 3), bursts=source.choice((0.0, 0.3)))
 
 
 def _is_long(seed: int) -> bool:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from racos.mvcc.command import Command, Result
 from racos.mvcc.members.commands import MemberAdd, MemberRemove, MembersFound
 from racos.mvcc.members.errors import MemberExists, MemberNotFound
+from racos.sim.administrator import by_root
 from racos.sim.events import Events
 from racos.sim.machine import Machine
 
@@ -74,7 +75,7 @@ class Replacing:
             self._question += 1
             answer = _Answer(self, self._steps[0])
             machine, command = self._source.choice(others), self._steps[0]
-            machine.call(lambda driver: driver.submit(command, answer))
+            machine.call(lambda driver: driver.submit(by_root(command, driver), answer))
             self._events.after(_ANSWER_SECONDS, self._repeat, self._question)
         else:
             self._events.after(_PAUSE_SECONDS, self._ask)

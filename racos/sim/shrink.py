@@ -46,6 +46,8 @@ def _smaller(failure: Failure) -> Iterator[Options]:
                 yield with_option(options, name, fewer)
     for name, plain in (
         ("indexes", 0),
+        ("users", 0),
+        ("swaps", 0.0),
         ("watchers", 1),
         ("large", 0.0),
         ("compactions", 0.0),

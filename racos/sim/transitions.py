@@ -7,10 +7,13 @@ runs together must have done.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Mapping
 
 from racos.core.effects import Effects
 from racos.core.messages import AppliedRecord, ReserveRecord
 from racos.core.transitions import NAMES
+from racos.mvcc.command import Command, unsigned
+from racos.mvcc.swaps import swap_of
 
 # A handful in 60 seeds: whether these have one at all depends on chance. (Bad fragments that reads
 # find, and scrubs, have a test of their own.)
@@ -52,6 +55,12 @@ EXPECTED = (
     "watches compacted",
     "parts of frames",
     "contested",
+    "swaps that put",
+    "swaps that delete",
+    "users admitted",
+    "users refused: OldAuthRevision",
+    "users refused: PermissionDenied",
+    "users refused: UserEmpty",
 )
 
 
@@ -76,3 +85,11 @@ class Transitions:
         ):
             if happened:
                 counts[name] += len(happened)
+
+    def note_order(self, order: Iterable[Command], verdicts: Mapping[str, int]) -> None:
+        """All commands of a run, and what the model has said to their callers."""
+        for command in order:
+            if swap := swap_of(unsigned(command)):
+                self.counts["swaps that delete" if swap[2] is None else "swaps that put"] += 1
+        for refusal, count in verdicts.items():
+            self.counts[f"users refused: {refusal}" if refusal else "users admitted"] = count

@@ -21,10 +21,11 @@ from racos.core.effects import Effects
 from racos.core.engine import QUEUE
 from racos.core.messages import Buffer, Decide, Hold, Message, Pay, State, Vote
 from racos.core.quorum import Quorum, bits
-from racos.mvcc.command import Command
+from racos.mvcc.command import Command, unsigned
 from racos.mvcc.members.commands import MemberCommand
 from racos.node.driver import Driver
 from racos.node.requests import batch_codec as batches
+from racos.sim.administrator import Administrator
 from racos.sim.checks.agreement import Agreement
 from racos.sim.checks.ballots import QueueAgreement, QueueDurability
 from racos.sim.checks.bounds import Bounds
@@ -133,6 +134,9 @@ class World:
             Controller(number, options, self.events, self.machines, self.record)
             for number in range(options.controllers)
         ]
+        self._administrator = (
+            Administrator(options, self.events, self.machines) if options.users else None
+        )
         self.watchers = [
             Watcher(number, options, self.events, self.machines)
             for number in range(options.watchers)
@@ -213,6 +217,8 @@ class World:
         self.network.calm_down()
         for client in self.clients:
             client.stopped = True
+        if self._administrator is not None:
+            self._administrator.stopped = True
         for machine in self.machines:
             if machine.lane not in core:
                 machine.kill(power=True, why="never to come back")
@@ -234,7 +240,7 @@ class World:
     def _judge(self, core: tuple[int, ...]) -> None:
         order = list(self._order())
         linear = Linear(self.record.calls, self.record.heads)
-        called = [pair for pair in order if not isinstance(pair[1], MemberCommand)]
+        called = [pair for pair in order if not isinstance(unsigned(pair[1]), MemberCommand)]
         model = linear.run(command for _, command in called)
         times = [self._applied_at[place] for place, _ in called]
         rates = Rates(*self.faults.rates)
@@ -243,6 +249,7 @@ class World:
         restarted = any(machine.installed for machine in self.machines)
         leases.check(calm=not self.options.faults and not restarted)
         self._count_leases(model.leases)
+        self.transitions.note_order((command for _, command in called), model.users.verdicts)
         final = Final(model, self.record.heads)
         counters = Counters(self.record.calls)
         for lane in core:

@@ -138,6 +138,14 @@ PINNED = [
         "part_bytes=300",
         id="the-only-one-that-could-give-its-state-was-avoided-because-it-had-restarted",
     ),
+    pytest.param(
+        36,  # a limit that the manual names, with its cure
+        "nodes=5,faults_max=2,data=3,seconds=6,calls=800,faults=reset+power+grow+narrow,"
+        "fault_every=1,clients=3,think=0.03,keys=20,reads=0.7,swaps=0.8,large=0,large_bytes=600,"
+        "compactions=0,delay=0.02,sync=0.0001,turn=0.0005,loss=0.2,duplicate=0.5,"
+        "segment_bytes=16384,rounds_max=8,lane_off_after=0.3,flush_seconds=0.02,part_bytes=5000",
+        id="a-member-with-a-state-was-away-while-all-others-were-replaced",
+    ),
 ]
 
 

@@ -11,8 +11,9 @@ from racos.sim.violation import Violation
 
 
 class Final:
-    """P-9 and P-8 at the end of a run: a replica's revision, compaction revision, live keys and
-    leases (TTL, count of renewals, attached keys) are what the model has after the whole order.
+    """P-9 and P-8 at the end of a run: a replica's revision, compaction revision, live keys,
+    leases (TTL, count of renewals, attached keys), users and roles are what the model has after the
+    whole order.
 
     Not verified: what lies between (answers and events are, elsewhere), and keys' old versions
     (`state` compares them between replicas).
@@ -39,6 +40,19 @@ class Final:
         right = {life.id: _shown(life) for life in model.leases.live.values()}
         if leases != right or store.leases.renewals != model.leases.renewals:
             raise Violation("P-12", f"n{lane} ends with the leases {leases}, not {right}")
+        self._check_users(lane, store)
+
+    def _check_users(self, lane: int, store: Store) -> None:
+        accounts, model = store.accounts, self.model.users
+        users = {name: set(user.roles) for name, user in accounts.users.items()}
+        roles = {
+            name: {(key, end): kind for kind, key, end in permissions}
+            for name, permissions in accounts.roles.items()
+        }
+        found = accounts.enabled, accounts.revision, users, roles
+        right = model.enabled, model.revision, model.users, model.roles
+        if found != right:
+            raise Violation("P-8", f"n{lane} ends with the users {found}, not {right}")
 
 
 def _shown(life: Life) -> tuple[int, int, list[bytes]]:

@@ -8,20 +8,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
+    ByUser,
     Command,
     Compact,
     DeleteResult,
     LeaseExpire,
     LeaseRenew,
-    LeaseRevoke,
     PutResult,
     Range,
     RangeResult,
     Result,
     TxnResult,
+    unsigned,
 )
-from racos.sim.history import Call, KeepAlive, Outcome, number_of, same_kv
+from racos.sim.history import Call, KeepAlive, Names, Outcome, same_kv
 from racos.sim.model import Model, Refused
 from racos.sim.violation import Violation
 
@@ -31,7 +33,8 @@ class Linear:
 
     - P-6: no command is in the order twice; one that was answered is in it; one that was refused
       before it was proposed is not;
-    - each answer is what the model gives when it runs the order;
+    - each answer is what the model gives when it runs the order, each command by the caller that
+      its client named;
     - real time: a command that returned before another was called comes before it in the order;
     - a linearizable read saw every command that returned before the read was called, none that was
       called after it returned, and not less than an earlier read; its answer is the model's at that
@@ -47,9 +50,7 @@ class Linear:
         self.calls = calls
         self.heads = heads
         self.model = Model()
-        self._revocations = {
-            call.request.id: call.number for call in calls if isinstance(call.request, LeaseRevoke)
-        }
+        self._names = Names(calls, heads)
         self._place: dict[int, int] = {}  # call -> index in the order
         self._revision: dict[int, int] = {}  # call -> revision after it
         self._changed: list[int | None] = []  # the call behind each revision from 2 on, if one is
@@ -64,9 +65,11 @@ class Linear:
 
     def _replay(self, order: Iterable[Command]) -> None:
         for index, command in enumerate(order):
-            number = number_of(command, self.heads, self._revocations)
+            number = self._names.of(command)
             if number is None:
-                assert isinstance(command, Compact | LeaseRenew | LeaseExpire)
+                assert isinstance(
+                    unsigned(command), Compact | LeaseRenew | LeaseExpire | AuthCommand
+                )
                 before = self.model.revision
                 self.model.apply(command)
                 self._changed += [None] * (self.model.revision - before)
@@ -76,7 +79,8 @@ class Linear:
             call = self.calls[number]
             assert not isinstance(call.request, Range | KeepAlive)
             before = self.model.revision
-            expected = self.model.apply(call.request)
+            sent = ByUser(unsigned(call.request), call.caller) if call.caller else call.request
+            expected = self.model.apply(sent)
             self._place[number] = index
             self._revision[number] = self.model.revision
             if self.model.revision > before:
