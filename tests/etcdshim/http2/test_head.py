@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from etcdshim.http2.head import Heads
-from etcdshim.http2.hpack import Field, encode
+from etcdshim.http2.hpack import Decoder, Field, encode
 
 _huffman = HuffmanEncoder(REQUEST_CODES, REQUEST_CODES_LENGTH).encode
 REQUEST = [(b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/")]  # all in every table
@@ -54,3 +54,14 @@ def test_a_table_that_changes_between_them() -> None:
             head = heads.get(block) or heads.decode(block)
             head.route = "somewhere"
             assert (head.timeout, head.headers) == (b"5S", {b"x-note": b"%d" % number})
+
+
+def test_the_head_of_a_stream_with_a_timeout_is_decoded_once(monkeypatch) -> None:
+    """A stream has no route that is remembered, so its head is not known again."""
+    heads, block = Heads(), encode(REQUEST) + field(b"grpc-timeout", b"5S", coded=True)
+    for _ in range(2):
+        heads.decode(block)
+    decoded, decode = [], Decoder.decode
+    monkeypatch.setattr(Decoder, "decode", lambda *both: decoded.append(both[1]) or decode(*both))
+    assert heads.decode(block).timeout == b"5S"
+    assert decoded == [block]
