@@ -7,7 +7,7 @@ import os
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final
+from typing import Final, NamedTuple
 
 from google.protobuf.message import Message
 
@@ -21,18 +21,25 @@ _USER: Final = "bench"  # not root, whose permissions nobody looks at
 _ROOT: Final = "root"
 
 
+class Tokens(NamedTuple):
+    user: str  # who may read and write all keys
+    root: str
+
+
 @contextmanager
 def logged_in(endpoint: str) -> Iterator[None]:
     """Users are turned on, for good. Clients, those in other processes too, show a token of one who
     may read and write all keys. Raises ConnectionError or TimeoutError."""
-    os.environ[TOKEN_VARIABLE] = asyncio.run(_set_up(endpoint))
+    os.environ[TOKEN_VARIABLE] = asyncio.run(turn_on(endpoint)).user
     try:
         yield
     finally:
         del os.environ[TOKEN_VARIABLE]
 
 
-async def _set_up(endpoint: str) -> str:
+async def turn_on(endpoint: str) -> Tokens:
+    """Make two users, and have the cluster ask for them. Raises as `logged_in`."""
+
     async def call(method: str, request: Message) -> bytes:
         return await ask(endpoint, f"/etcdserverpb.Auth/{method}", request.SerializeToString())
 
@@ -47,5 +54,6 @@ async def _set_up(endpoint: str) -> str:
     grant = pb.AuthRoleGrantPermissionRequest(name=_USER, perm=everything)
     await call("RoleGrantPermission", grant)
     await call("AuthEnable", pb.AuthEnableRequest())
-    answer = await call("Authenticate", pb.AuthenticateRequest(name=_USER, password=password))
-    return pb.AuthenticateResponse.FromString(answer).token
+    logins = [pb.AuthenticateRequest(name=name, password=password) for name in (_USER, _ROOT)]
+    answers = [await call("Authenticate", login) for login in logins]
+    return Tokens(*[pb.AuthenticateResponse.FromString(answer).token for answer in answers])

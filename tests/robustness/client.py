@@ -10,18 +10,21 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from functools import partial
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
 import grpc
 import grpc.aio
 
+from bench.users import Tokens
 from etcdshim.pb import kv_pb2, rpc_pb2, rpc_pb2_grpc
 from tests.robustness.history import Event, Found, Kind, Operation, Outcome, tag_of
 
 T = TypeVar("T")
 
 CALL_SECONDS = 2.0
+NO_TOKENS = Tokens("", "")
 ANSWER_BYTES_MAX = 256 << 20
 _OPTIONS: list[tuple[str, int]] = [
     ("grpc.enable_retries", 0),  # a write sent twice would be our fault
@@ -47,19 +50,36 @@ class WatchEnded(AssertionError):
         self.compacted = response.compact_revision
 
 
+class _Signing:
+    """A channel, as stubs use it, whose calls show a token."""
+
+    def __init__(self, channel: grpc.aio.Channel, token: str) -> None:
+        self._channel = channel
+        self._metadata = (("token", token),) if token else ()
+
+    def __getattr__(self, kind: str) -> Any:
+        def method(*arguments: Any, **named: Any) -> Any:
+            call = getattr(self._channel, kind)(*arguments, **named)
+            return partial(call, metadata=self._metadata)
+
+        return method
+
+
 class Client:
     """One connection to one member; the operations of all clients go into one list."""
 
-    def __init__(self, member: str, endpoint: str, operations: list[Operation]) -> None:
+    def __init__(
+        self, member: str, endpoint: str, operations: list[Operation], tokens: Tokens = NO_TOKENS
+    ) -> None:
         self.member = member
         self.operations = operations
         self._channel = grpc.aio.insecure_channel(endpoint, options=_OPTIONS)
-        self.kv: Any = rpc_pb2_grpc.KVStub(self._channel)  # type: ignore[no-untyped-call]
-        self._watch: Any = rpc_pb2_grpc.WatchStub(self._channel)  # type: ignore[no-untyped-call]
-        self.lease: Any = rpc_pb2_grpc.LeaseStub(self._channel)  # type: ignore[no-untyped-call]
-        self.maintenance: Any = rpc_pb2_grpc.MaintenanceStub(  # type: ignore[no-untyped-call]
-            self._channel
-        )
+        user, root = (_Signing(self._channel, token) for token in tokens)
+        self.kv = rpc_pb2_grpc.KVStub(user)
+        self._watch = rpc_pb2_grpc.WatchStub(user)
+        self.lease = rpc_pb2_grpc.LeaseStub(user)
+        self.compact = rpc_pb2_grpc.KVStub(root).Compact
+        self.maintenance = rpc_pb2_grpc.MaintenanceStub(root)
 
     async def __aenter__(self) -> Self:
         return self

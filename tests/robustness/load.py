@@ -16,7 +16,8 @@ from contextlib import AsyncExitStack
 from types import TracebackType
 from typing import NamedTuple, Self
 
-from tests.robustness.client import Client
+from bench.users import Tokens
+from tests.robustness.client import NO_TOKENS, Client
 from tests.robustness.history import Kind, Operation, Outcome, new_value
 
 GAP_MS_MAX = 500.0  # what clients of the other nodes may notice of a fault
@@ -53,12 +54,14 @@ class Load:
         retry_pause: float = _RETRY_PAUSE,
         seed: int = 0,
         operations: list[Operation] | None = None,
+        tokens: Tokens = NO_TOKENS,
     ) -> None:
         self.operations: list[Operation] = [] if operations is None else operations
         self.mix = mix or Mix()
         self._pace = pace
         self._retry_pause = retry_pause
         self._seed = seed
+        self._tokens = tokens
         self._places = [place for place in endpoints.items() for _ in range(per_member)]
         self._stopping = asyncio.Event()
         self._stack = AsyncExitStack()
@@ -68,7 +71,7 @@ class Load:
     async def __aenter__(self) -> Self:
         group = await self._stack.enter_async_context(asyncio.TaskGroup())
         for number, (member, endpoint) in enumerate(self._places):
-            client = Client(member, endpoint, self.operations)
+            client = Client(member, endpoint, self.operations, self._tokens)
             self._tasks.append(group.create_task(self._work(client, number)))
         return self
 

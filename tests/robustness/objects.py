@@ -7,7 +7,8 @@ import asyncio
 import random
 from collections.abc import Sequence
 
-from tests.robustness.client import Client
+from bench.users import Tokens
+from tests.robustness.client import NO_TOKENS, Client
 from tests.robustness.history import COUNTER, Found, Operation, Outcome, count_of, new_value
 from tests.robustness.load import Load
 
@@ -48,6 +49,7 @@ class Objects(Load):
         seed: int,
         known: dict[str, Found | None],
         operations: list[Operation],
+        tokens: Tokens = NO_TOKENS,
     ) -> None:
         super().__init__(
             endpoints,
@@ -56,6 +58,7 @@ class Objects(Load):
             retry_pause=_RETRY_PAUSE,
             seed=seed,
             operations=operations,
+            tokens=tokens,
         )
         self._count = count
         self._known = known  # as anybody saw them last, None: not there

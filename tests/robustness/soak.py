@@ -22,11 +22,12 @@ from typing import Annotated, NamedTuple
 import grpc.aio
 import typer
 
+from bench.users import turn_on
 from cluster.supervisor import ClusterError, LocalCluster
 from etcdshim.pb import rpc_pb2
 from racos.sim.campaign import current_commit
 from tests.robustness.checks import difference
-from tests.robustness.client import Client, WatchEnded
+from tests.robustness.client import NO_TOKENS, Client, WatchEnded
 from tests.robustness.collector import Collector, View
 from tests.robustness.faults import freeze, kill, restart, stop
 from tests.robustness.history import Event, Found, Operation, Outcome
@@ -59,6 +60,7 @@ class Plan(NamedTuple):
     every: float = 20.0  # seconds from fault to fault
     away: tuple[float, float] = (4.0, 7.0)  # seconds
     history: int = 300_000  # bytes of log that members keep: a few seconds of the load
+    auth: bool = False  # whether clients have to say who they are
 
 
 class Recorder(Collector):
@@ -97,6 +99,7 @@ class Campaign:
         self._views: list[View] = []  # of watches from old revisions
         self._compacted = 1  # asked for
         self._leases = Leases()
+        self._tokens = NO_TOKENS
         self._clients: dict[str, Client] = {}
         self._followers: dict[str, Collector] = {}
         self._recorder = Recorder(self._leases)
@@ -109,9 +112,11 @@ class Campaign:
         """Until time is up, `stopping` is set, or something is wrong."""
         begun = time.monotonic()
         try:
+            if self._plan.auth:
+                self._tokens = await turn_on(self._cluster.endpoints()[0])
             async with AsyncExitStack() as stack:
                 for name, endpoint in endpoints(self._cluster).items():
-                    client = Client(name, endpoint, self.operations)
+                    client = Client(name, endpoint, self.operations, self._tokens)
                     self._clients[name] = await stack.enter_async_context(client)
                 await self._run(begun + 60 * self._plan.minutes)
         except* (AssertionError, TimeoutError, ClusterError, grpc.aio.AioRpcError) as errors:
@@ -152,6 +157,7 @@ class Campaign:
             seed=self._draw.getrandbits(32),
             known=self._known,
             operations=self.operations,
+            tokens=self._tokens,
         )
         async with load, asyncio.TaskGroup() as beside:
             tasks = [beside.create_task(each) for each in (self._compact(), self._glimpse())]
@@ -210,7 +216,7 @@ class Campaign:
                 client = draw.choice(list(self._clients.values()))
                 request = rpc_pb2.CompactionRequest(revision=revision)
                 try:
-                    await client.kv.Compact(request, timeout=_COMPACT_SECONDS)
+                    await client.compact(request, timeout=_COMPACT_SECONDS)
                 except grpc.aio.AioRpcError as error:
                     self._note_error(f"{error.code().name}: {error.details()}")
 
@@ -312,6 +318,8 @@ def soak(n: int, plan: Plan, ledger: Path | None, tell: Callable[[str], None] = 
         asyncio.run(_until_stopped(campaign))
     faults = " ".join(f"{kind}:{count}" for kind, count in sorted(campaign.faults.items()))
     result = "FAILED" if campaign.findings else "ok"
+    if plan.auth:
+        result += " (with users)"
     if campaign.stopping.is_set():
         result += " (stopped)"
     taken = campaign.logs.states_taken
@@ -362,10 +370,11 @@ def main(
     minutes: Annotated[float, typer.Option(min=0.1, help="How long.")] = Plan().minutes,
     rate: Annotated[float, typer.Option(min=1, help="Calls a second at most.")] = Plan().rate,
     seed: Annotated[int, typer.Option(help="Draws other victims, times and calls.")] = 1,
+    auth: Annotated[bool, typer.Option("--auth", help="Clients log in as a user.")] = False,
     ledger: Annotated[Path | None, typer.Option(help="Append the result to this file.")] = None,
 ) -> None:
     """Real nodes under a load like Kubernetes', one after the other away, everything checked."""
-    plan = Plan(minutes=minutes, rate=rate, seed=seed)
+    plan = Plan(minutes=minutes, rate=rate, seed=seed, auth=auth)
     raise typer.Exit(not soak(nodes, plan, ledger, lambda line: print(line, flush=True)))
 
 

@@ -175,16 +175,20 @@ def test_leases_that_end_early_late_or_in_parts_are_found() -> None:
 
 @pytest.mark.slow
 @pytest.mark.process
-def test_a_short_campaign(tmp_path: Path) -> None:
+@pytest.mark.parametrize("auth", [False, True])
+def test_a_short_campaign(tmp_path: Path, auth: bool) -> None:
     ledger, lines = tmp_path / "ledger.tsv", list[str]()
-    plan = Plan(0.08, rate=200, objects=200, every=4.5, away=(1.0, 1.5), history=40_000)
+    plan = Plan(0.08, rate=200, objects=200, every=4.5, away=(1.0, 1.5), history=40_000, auth=auth)
     assert soak(3, plan, ledger, lines.append), lines
     assert re.search(
         r"n\d killed .* states taken, \d+ proven, \d+ operations .* no errors", lines[0]
     )
     head, line = ledger.read_text().splitlines(keepends=True)
     assert head == LEDGER_HEAD
-    assert re.fullmatch(r"\d{4}-\d\d-\d\d\t\S+\t3\t0\.\d\t\d+\tkilled:[12]\t\d+\tok\n", line)
+    figures, _, result = line.rpartition("\t")
+    assert re.fullmatch(r"\d{4}-\d\d-\d\d\t\S+\t3\t0\.\d\t\d+\tkilled:[12]\t\d+", figures)
+    assert result == ("ok (with users)\n" if auth else "ok\n")
+    assert not re.search(r" 0 leases", lines[0])
 
 
 @pytest.mark.slow
