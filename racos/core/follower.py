@@ -115,7 +115,7 @@ class Follower:
 
     def _ahead(self) -> int | None:
         """The one that is furthest ahead of this member, if any is."""
-        best = self.peers.most_advanced()
+        best = self.peers.most_advanced(self._now)
         if best is not None and self.peers.frontiers[best] > self.window.frontier:
             return best
         return None

@@ -272,12 +272,8 @@ class Peers:
         others = [position for peer, position in enumerate(told) if peer != self.me]
         return min(others, default=1 << 62)
 
-    def most_advanced(self) -> int | None:
-        """The connected peer that has applied most, None if none is ahead of nothing."""
-        best = None
-        for peer in range(self.total):
-            if peer == self.me or self._down[peer]:
-                continue
-            if best is None or self.frontiers[peer] > self.frontiers[best]:
-                best = peer
-        return best
+    def most_advanced(self, now: float) -> int | None:
+        """Of the peers that are heard, the one that has applied most. One that has stopped, or lost
+        power, may keep its connection for long, and its last word would stand."""
+        heard = ((1 << self.total) - 1) & ~(self.suspected(now) | 1 << self.me)
+        return max(bits(heard), key=self.frontiers.__getitem__, default=None)

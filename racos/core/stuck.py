@@ -76,7 +76,7 @@ class Stuck:
             return
         longer = self._pause / settings.ask_every
         ask_after = self._peers.trips.at_least(settings.ask_after * longer, ASK_TRIPS)
-        if waited >= ask_after and self.ask(self._whom(waited), now):
+        if waited >= ask_after and self.ask(self._whom(now, waited), now):
             slot = window.slots.get(frontier)
             if slot is not None:
                 self._agreement.cover_stuck(slot)
@@ -119,9 +119,9 @@ class Stuck:
         self._pause = min(max(self._pause, self._settings.ask_every), PAUSE_SECONDS_MAX)
         self._first_asked_at = None
 
-    def _whom(self, waited: float) -> int:
+    def _whom(self, now: float, waited: float) -> int:
         """The peer that is furthest ahead; everyone if none is, or if it does not answer."""
-        best = self._peers.most_advanced()
+        best = self._peers.most_advanced(now)
         if best is None or self._peers.frontiers[best] <= self._window.frontier:
             return ALL
         return best if waited < 3 * self._ask_every else ALL

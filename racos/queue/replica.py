@@ -357,7 +357,7 @@ class QueueReplica:
 
     def _whom_to_ask(self, frontier: int, waited: float) -> int:
         """The peer that is furthest ahead; everyone if none is, or if it does not answer."""
-        best = self.peers.most_advanced()
+        best = self.peers.most_advanced(self.now)
         if best is None or self.peers.frontiers[best] <= frontier:
             return ALL
         return best if waited < 3 * self.settings.ask_every else ALL

@@ -75,12 +75,19 @@ def test_promises_in_time_shorten_the_penalty() -> None:
 def test_the_most_advanced_is_a_connected_other() -> None:
     peers = Peers(4, 0, suspect_after=1.0, now=0.0)
     peers.frontiers = [99, 5, 7, 7]
-    assert peers.most_advanced() == 2
+    assert peers.most_advanced(0.0) == 2
     peers.became_down(2)
-    assert peers.most_advanced() == 3
+    assert peers.most_advanced(0.0) == 3
     peers.became_down(3)
     peers.became_down(1)
-    assert peers.most_advanced() is None
+    assert peers.most_advanced(0.0) is None
+
+
+def test_the_most_advanced_is_not_silent() -> None:
+    peers = Peers(3, 0, suspect_after=1.0, now=0.0)
+    peers.frontiers = [0, 5, 7]
+    peers.heard(1, 1.0)
+    assert [peers.most_advanced(now) for now in (0.5, 1.5, 2.5)] == [2, 1, None]
 
 
 def test_uneven_beats_earn_patience_and_no_beats_lose_none_of_the_configured() -> None:

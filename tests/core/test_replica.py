@@ -271,6 +271,21 @@ def test_one_that_is_stuck_asks_everyone_when_the_most_advanced_does_not_answer(
     assert asked[-1] == ALL
 
 
+def test_one_that_is_stuck_does_not_ask_who_is_silent() -> None:
+    """However far ahead that one was: its connection may stand for long."""
+    replica = make()
+    replica.receive(1, Beat(-1, 15))
+    for step in range(1, 31):
+        replica.tick(step * 0.01)
+        replica.receive(2, Beat(-1, 0))
+    asked = []
+    for step in range(31, 60):
+        replica.receive(2, Beat(5, 12))
+        replica.tick(step * 0.01)
+        asked += [to for to, message in replica.take_effects().sends if isinstance(message, Ask)]
+    assert asked[0] == 2
+
+
 def first_said_when_stuck(*, arriving_for: float, owner_beats: bool = True) -> tuple[float, float]:
     """When lane 2 first asks, and first says 0, about a round of lane 0 of which it has nothing,
     while something long is coming from lane 1."""

@@ -146,6 +146,15 @@ PINNED = [
         "segment_bytes=16384,rounds_max=8,lane_off_after=0.3,flush_seconds=0.02,part_bytes=5000",
         id="a-member-with-a-state-was-away-while-all-others-were-replaced",
     ),
+    pytest.param(
+        3100578,
+        "seconds=6,calls=3000,messages=30000,faults=partition+one_way+storm+rate+adversary,"
+        "fault_every=0.4,clients=12,watchers=4,holders=2,think=0.01,keys=2,reads=0.3,readers=8,"
+        "bursts=0.3,swaps=0.8,users=2,large=0.9,compactions=0.05,sync=0.0005,turn=0.002,"
+        "timer=0.04,duplicate=0.1,rounds_max=32,suspect_after=0.1,drift=0.3,lane_off_after=0.3,"
+        "flush_seconds=0.02,part_bytes=5000",
+        id="two-went-on-asking-a-dead-one-that-had-been-ahead",
+    ),
 ]
 
 

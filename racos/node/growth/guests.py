@@ -99,10 +99,15 @@ class Guests:
     def most_advanced(self) -> int | None:
         """Of these and those of the agreement, the one that has applied most."""
         peers = self._driver.replica.peers
-        best = peers.most_advanced()
-        frontier = 0 if best is None else peers.frontiers[best]
+        best = peers.most_advanced(self._clock())
+        guest = self._beyond(0 if best is None else peers.frontiers[best])
+        return best if guest is None else guest
+
+    def _beyond(self, frontier: int) -> int | None:
+        """Of these that are there, the one that has applied most, if that is more."""
+        best, limit = None, self._clock() - AWAY_SECONDS
         for peer, guest in self.known.items():
-            if self.linked >> peer & 1 and guest.frontier > frontier:
+            if guest.heard_at > limit and guest.frontier > frontier:
                 best, frontier = peer, guest.frontier
         return best
 
@@ -192,10 +197,9 @@ class Guests:
             self.beat(now)
         is_coming = now - self._part_at < ASK_SECONDS and now - self._asked_at < ANSWER_SECONDS_MAX
         if now - self._asked_at >= ASK_SECONDS and not is_coming:
-            frontier = replica.window.frontier
-            ahead = [peer for peer, guest in self.known.items() if guest.frontier > frontier]
-            if ahead:
-                self._ask(max(ahead, key=lambda peer: self.known[peer].frontier))
+            ahead = self._beyond(replica.window.frontier)
+            if ahead is not None:
+                self._ask(ahead)
 
     def beat(self, now: float) -> None:
         self._beat_at = now
