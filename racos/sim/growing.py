@@ -359,8 +359,11 @@ class GrowingWorld(World):
         """Whether all have left of whom it knows. Its operator has to begin anew with it then
         (docs/members.md)."""
         others = self._acquaintances(machine)
+        known = {each.id for each in machine.known.everyone if each} - {machine.member_id}
         return (
             machine.driver is not None
+            # A state is not given up because those who are left are down.
+            and (machine.is_new or (bool(known) and known <= set(self.newest().removed)))
             and bool(others)
             and all(machine.peer(other.member_id) is None for other in others)
         )

@@ -155,6 +155,14 @@ PINNED = [
         "flush_seconds=0.02,part_bytes=5000",
         id="two-went-on-asking-a-dead-one-that-had-been-ahead",
     ),
+    pytest.param(
+        3300189,  # a mistake of the simulated operator
+        "nodes=5,faults_max=2,data=3,seconds=2,calls=500,faults=grow+power+pause+partition+narrow,"
+        "fault_every=0.2,watchers=1,holders=2,think=0.01,keys=2,reads=0.5,bursts=0.3,users=2,"
+        "large=0,compactions=0.01,delay=0.005,turn=0.0005,loss=0.2,duplicate=0.5,"
+        "segment_bytes=16384,rounds_max=32,flush_seconds=0.02",
+        id="a-member-whose-peers-were-only-down-was-wiped",
+    ),
 ]
 
 
