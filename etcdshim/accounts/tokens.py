@@ -2,8 +2,8 @@
 
 A simple token is 16 letters, a dot and a number, as etcd's. The number says whose it is and when it
 was made; the letters sign that with a key that all members have, and with the user's password hash.
-So any member can check a token, a restart forgets none, and a new password ends all of before. Only
-how long a token was not used is known to each member alone.
+So any member can check a token, and a new password ends all of before. When a token was last used
+each member knows for itself, until it restarts; of one that it has not seen, the age counts.
 """
 
 from __future__ import annotations

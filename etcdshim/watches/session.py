@@ -164,12 +164,15 @@ class WatchSession:
                 pass  # etcd ignores an empty request
 
     async def _why_denied(self, request: pb.WatchCreateRequest) -> str | None:
-        """The status that would refuse its caller a read of the same keys, as Go prints it."""
+        """The status that would refuse its caller a read of the same keys, as Go prints it. If that
+        cannot be known now, the stream ends: clients come back then, but give up a refused watch.
+        """
         try:
             await self._access.demand(self._stream, partial(_may_watch, request))
         except GrpcError as error:
-            code = _CODES.get(error.code, "Unavailable")
-            return f"rpc error: code = {code} desc = {error.message}"
+            if error.code not in _CODES:
+                raise
+            return f"rpc error: code = {_CODES[error.code]} desc = {error.message}"
         return None
 
     def _create(self, request: pb.WatchCreateRequest, denied: str | None) -> None:

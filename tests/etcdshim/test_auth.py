@@ -31,6 +31,7 @@ from etcdshim.pb import auth_pb2, election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call, GrpcError, Stream, Streaming
 from etcdshim.rpc.unary import UnaryCall
+from racos.errors import RequestTimedOut
 from racos.mvcc.auth.commands import Caller, TokenKey, UserPassword
 from racos.mvcc.auth.errors import UserEmpty
 from racos.mvcc.command import ByUser
@@ -266,6 +267,23 @@ async def test_a_watch_that_is_not_allowed_leaves_the_stream_usable(server: Guar
     async with server.watch() as client:
         refused = await client.create(key=b"a")
         assert refused.cancel_reason == f"rpc error: code = InvalidArgument desc = {NOBODY}"
+
+
+async def test_a_member_that_cannot_tell_whether_a_watch_is_allowed_ends_the_stream(
+    server: Guarded, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Clients connect anew after that; a watch that is canceled they give up."""
+
+    async def without_quorum(_backend: MemoryBackend) -> None:
+        raise RequestTimedOut
+
+    token = await server.log_in("ann")
+    monkeypatch.setattr(MemoryBackend, "barrier", without_quorum)
+    async with server.watch({"token": token}) as client:
+        create = pb.WatchCreateRequest(key=b"a", range_end=b"b")
+        client.ask(pb.WatchRequest(create_request=create))
+        assert await client.settle() == []
+        assert (await client.error()).code == Code.UNAVAILABLE
 
 
 async def test_locks_and_elections_need_what_their_keys_need(server: Guarded) -> None:
