@@ -313,6 +313,8 @@ def soak(n: int, plan: Plan, ledger: Path | None, tell: Callable[[str], None] = 
     commit = current_commit()
     directory = Path(tempfile.mkdtemp(prefix="racos-soak-"))
     flags = (f"--history-bytes={plan.history}", f"--segment-bytes={plan.history}")
+    # These clients log in once, and a member that has restarted goes by a token's age.
+    flags += (f"--auth-token-ttl={round(60 * plan.minutes) + 3600}",) if plan.auth else ()
     with LocalCluster(n, data_dir=directory, flags=flags) as cluster:
         campaign = Campaign(cluster, plan, tell)
         asyncio.run(_until_stopped(campaign))

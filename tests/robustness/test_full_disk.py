@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import grpc.aio
 import pytest
 
+from bench.users import turn_on
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import LeaseStub, MaintenanceStub
@@ -147,6 +148,24 @@ async def test_filled_to_the_last_byte_by_others_and_freed() -> None:
         await assert_sound(cluster, load.operations)
         assert cluster.pids() == pids
     print(f"ballast left on n1: {ballast} bytes; writes again {again:.1f} s after the disk")
+
+
+async def test_with_users_too() -> None:
+    """Members raise the alarm, and take it back, though nobody has logged in for that."""
+    with full(3, ["--quota-auto-disarm"]) as cluster:
+        tokens = await turn_on(cluster.endpoints()[0])
+        async with Load(endpoints(cluster), mix=BULKY, tokens=tokens) as load:
+            await load.more_puts(10, cluster.names, PATIENCE)
+            for name in cluster.names:
+                cluster.disk(name).fill()
+            await until("full", lambda: any(op.error == NO_SPACE for op in load.operations))
+            await load.more_gets(20, cluster.names, PATIENCE)
+            for name in cluster.names:
+                cluster.disk(name).give_back()
+            await until("room", is_short(cluster, False))
+            await load.more_puts(10, cluster.names, PATIENCE)
+        await assert_sound(cluster, load.operations, tokens=tokens)
+        assert {op.error for op in load.operations if op.outcome is not Outcome.OK} == {NO_SPACE}
 
 
 async def write_without_growth(client: Client) -> None:

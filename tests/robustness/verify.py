@@ -7,9 +7,10 @@ from collections.abc import Sequence
 
 import grpc.aio
 
+from bench.users import Tokens
 from cluster.supervisor import LocalCluster
 from tests.robustness.checks import Order, Violation, check, lost
-from tests.robustness.client import Client, events_to
+from tests.robustness.client import NO_TOKENS, Client, events_to
 from tests.robustness.history import Event, Operation
 
 CATCH_UP_SECONDS = 15.0
@@ -21,14 +22,17 @@ def endpoints(cluster: LocalCluster, names: Sequence[str] | None = None) -> dict
 
 
 async def assert_sound(
-    cluster: LocalCluster, operations: Sequence[Operation], names: Sequence[str] | None = None
+    cluster: LocalCluster,
+    operations: Sequence[Operation],
+    names: Sequence[str] | None = None,
+    tokens: Tokens = NO_TOKENS,
 ) -> list[Event]:
     """With all nodes up, or those named, and no call under way: the checks of
     `tests.robustness.checks`, and every member has the same events from revision 1 on, and the same
     keys. Returns the events."""
     streams: dict[str, list[Event]] = {}
     for name, endpoint in endpoints(cluster, names).items():
-        async with Client(name, endpoint, []) as client:
+        async with Client(name, endpoint, [], tokens) as client:
             last = await linearizable_revision(client)
             streams[name] = await events_to(client, last, CATCH_UP_SECONDS)
             revision, contents = await client.contents(CATCH_UP_SECONDS)
