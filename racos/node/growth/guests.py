@@ -104,12 +104,17 @@ class Guests:
         return best if guest is None else guest
 
     def _beyond(self, frontier: int) -> int | None:
-        """Of these that are there, the one that has applied most, if that is more."""
-        best, limit = None, self._clock() - AWAY_SECONDS
-        for peer, guest in self.known.items():
-            if guest.heard_at > limit and guest.frontier > frontier:
+        """Of these that are there and can be asked, the one that has applied most, if that is
+        more."""
+        best = None
+        for peer, guest in self._there():
+            if self.linked >> peer & 1 and guest.frontier > frontier:
                 best, frontier = peer, guest.frontier
         return best
+
+    def _there(self) -> list[tuple[int, Guest]]:
+        limit = self._clock() - AWAY_SECONDS
+        return [(peer, guest) for peer, guest in self.known.items() if guest.heard_at > limit]
 
     # -- what they say -----------------------------------------------------------------------------
 
@@ -212,14 +217,11 @@ class Guests:
 
     def passed_everywhere(self) -> int:
         """Below it all guests have applied everything, as far as they are there."""
-        limit = self._clock() - AWAY_SECONDS
-        there = [guest.frontier for guest in self.known.values() if guest.heard_at > limit]
-        return min(there, default=1 << 62)
+        return min([guest.frontier for _, guest in self._there()], default=1 << 62)
 
     def in_step(self, positions: int) -> Iterable[int]:
         """Those of this generation that have applied all but so many slots."""
-        frontier, limit = self._driver.replica.window.frontier, self._clock() - AWAY_SECONDS
-        for peer, guest in self.known.items():
-            is_here = guest.generation == self._number and guest.heard_at > limit
-            if is_here and guest.frontier >= max(1, frontier - positions):
+        least = max(1, self._driver.replica.window.frontier - positions)
+        for peer, guest in self._there():
+            if guest.generation == self._number and guest.frontier >= least:
                 yield peer
