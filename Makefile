@@ -62,7 +62,7 @@ programs: | $(BIN)/pip
 
 soak: $(VENV)/.racos-dev
 	$(BIN)/python -m tests.robustness.soak --nodes $(or $(NODES),3) --minutes $(MINUTES) --rate $(RATE) \
-		--seed $(SEED) $(if $(AUTH),--auth) --ledger tests/robustness/ledger.tsv
+		--seed $(SEED) $(if $(filter-out 0,$(AUTH)),--auth) --ledger tests/robustness/ledger.tsv
 
 coverage: $(VENV)/.racos-dev
 	$(BIN)/python -m coverage run -m pytest tests/core tests/scenarios tests/transitions

@@ -90,6 +90,7 @@ class Campaign:
         self.checked: list[Operation] = []  # between the last two checks
         self.events: list[Event] = []  # as well
         self.seconds = 0.0
+        self.tokens = NO_TOKENS  # that its clients show
         self._cluster = cluster
         self._plan = plan
         self._tell = tell
@@ -99,7 +100,6 @@ class Campaign:
         self._views: list[View] = []  # of watches from old revisions
         self._compacted = 1  # asked for
         self._leases = Leases()
-        self._tokens = NO_TOKENS
         self._clients: dict[str, Client] = {}
         self._followers: dict[str, Collector] = {}
         self._recorder = Recorder(self._leases)
@@ -113,10 +113,10 @@ class Campaign:
         begun = time.monotonic()
         try:
             if self._plan.auth:
-                self._tokens = await turn_on(self._cluster.endpoints()[0])
+                self.tokens = await turn_on(self._cluster.endpoints()[0])
             async with AsyncExitStack() as stack:
                 for name, endpoint in endpoints(self._cluster).items():
-                    client = Client(name, endpoint, self.operations, self._tokens)
+                    client = Client(name, endpoint, self.operations, self.tokens)
                     self._clients[name] = await stack.enter_async_context(client)
                 await self._run(begun + 60 * self._plan.minutes)
         except* (AssertionError, TimeoutError, ClusterError, grpc.aio.AioRpcError) as errors:
@@ -157,7 +157,7 @@ class Campaign:
             seed=self._draw.getrandbits(32),
             known=self._known,
             operations=self.operations,
-            tokens=self._tokens,
+            tokens=self.tokens,
         )
         async with load, asyncio.TaskGroup() as beside:
             tasks = [beside.create_task(each) for each in (self._compact(), self._glimpse())]
@@ -320,7 +320,7 @@ def soak(n: int, plan: Plan, ledger: Path | None, tell: Callable[[str], None] = 
         asyncio.run(_until_stopped(campaign))
     faults = " ".join(f"{kind}:{count}" for kind, count in sorted(campaign.faults.items()))
     result = "FAILED" if campaign.findings else "ok"
-    if plan.auth:
+    if campaign.tokens != NO_TOKENS:
         result += " (with users)"
     if campaign.stopping.is_set():
         result += " (stopped)"

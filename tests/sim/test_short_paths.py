@@ -5,10 +5,15 @@ from __future__ import annotations
 
 import pytest
 
+from racos.mvcc.auth.commands import PermissionKind, RoleAdd, RoleGrant
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.store import Store
 from racos.sim.campaign import Failure, run_one
+from racos.sim.checks.final import Final
+from racos.sim.model import Model
 from racos.sim.options import Options, changed
+from racos.sim.violation import Violation
 from racos.sim.world import Outcomes
 
 WORLD = changed(
@@ -39,3 +44,14 @@ def test_all_of_it_happens_and_holds():
 def test_a_mistake_is_found(monkeypatch, owner, name, mistake):
     monkeypatch.setattr(owner, name, mistake)
     assert isinstance(run_one(WORLD), Failure)
+
+
+def test_a_replica_that_ends_with_other_permissions_is_found():
+    model, store = Model(), Store()
+    for each in (model, store):
+        each.apply(RoleAdd("r"))
+    Final(model, {}).check(0, store)
+    model.apply(RoleGrant("r", PermissionKind.READ, b"a", b"b"))
+    store.apply(RoleGrant("r", PermissionKind.WRITE, b"a", b"b"))
+    with pytest.raises(Violation, match="ends with the users"):
+        Final(model, {}).check(0, store)
