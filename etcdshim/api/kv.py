@@ -7,6 +7,7 @@ import asyncio
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
 from etcdshim.api import answer_size, convert, long_answers, long_work, quota, values
+from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import (
     SizeCheck,
     check_delete,
@@ -75,6 +76,8 @@ class KvService:
         try:
             if not command.serializable:
                 await self._backend.barrier()
+            elif is_ahead([command], self._backend):
+                await catch_up(self._backend)
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
             if command.range_end and self._backend.is_long(command):
@@ -163,6 +166,8 @@ class KvService:
     async def _read(self, command: Txn, call: Call, *, serializable: bool) -> TxnResult:
         if not serializable:
             await self._backend.barrier()
+        elif is_ahead(command.success + command.failure, self._backend):
+            await catch_up(self._backend)
         await self._access.admit(command, call)
         result = await long_work.finish(await self._backend.read_txn(command))
         self._access.check(command, call)  # the read may have begun later

@@ -7,6 +7,7 @@ from zlib import crc32
 
 from etcdshim.accounts.access import Access
 from etcdshim.api.alarms import describe
+from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.long_work import fingerprint
 from etcdshim.backend import Backend
@@ -90,6 +91,7 @@ class MaintenanceService:
     async def hash_kv(self, request: pb.HashKVRequest, call: Call) -> pb.HashKVResponse:
         """The hash of all keys and versions kept up to a revision; O(versions), in small steps."""
         check_call(call, self._backend)
+        await catch_up(self._backend)
         await self._access.demand(call, Guard.check_root)
         work, revision = await fingerprint(self._backend, request.revision)
         response = pb.HashKVResponse(
@@ -102,6 +104,7 @@ class MaintenanceService:
         """As HashKV now, with the alarms and which leases there are: everything replicated that
         does not change by itself."""
         check_call(call, self._backend)
+        await catch_up(self._backend)
         await self._access.demand(call, Guard.check_root)
         rest = [*sorted(self._backend.leases()), *self._backend.alarms()]
         work, revision = await fingerprint(self._backend, 0)

@@ -6,6 +6,7 @@ from typing import Final
 
 from etcdshim.accounts.access import Access
 from etcdshim.api import convert, long_answers, long_work
+from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import check_range, check_streamed
 from etcdshim.api.header import Headers, check_call
 from etcdshim.backend import Backend
@@ -45,6 +46,8 @@ class RangeStreamService:
         try:
             if not wanted.serializable:
                 await self._backend.barrier()
+            elif is_ahead([wanted], self._backend):
+                await catch_up(self._backend)
             await self._access.admit(wanted, stream)
             await self._send(wanted, stream)
         except BackendFailure as failure:

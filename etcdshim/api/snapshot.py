@@ -7,6 +7,7 @@ from contextlib import aclosing
 from functools import partial
 
 from etcdshim.accounts.access import Access
+from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.long_work import view_of
 from etcdshim.backend import Backend
@@ -36,11 +37,17 @@ class SnapshotService:
         check_call(stream, self._backend)
         if await stream.receive() is None:
             return
+        is_current = await catch_up(self._backend)
         await self._access.demand(stream, Guard.check_root)
         if self._sending >= AT_ONCE_MAX:
             raise Refusal.TOO_MANY_REQUESTS.error()
         load = partial(self._backend.load, background=True)
         snapshot = Snapshot(view_of(self._backend), load, self._facts())
+        if not is_current:
+            log.warning(
+                "snapshot.behind revision=%d: the other members may have later writes",
+                snapshot.revision,
+            )
         self._sending += 1
         try:
             await self._send(snapshot, stream)

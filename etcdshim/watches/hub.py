@@ -178,6 +178,11 @@ class Hub:
         self._concerned.pop(watcher, None)
 
     @property
+    def is_listening(self) -> bool:
+        """Whether there are streams: then this member hears of changes at once."""
+        return self._unsubscribe is not None
+
+    @property
     def is_busy(self) -> bool:
         """Whether some synced watchers have not been given all up to `dispatched` yet."""
         return self._steps is not None

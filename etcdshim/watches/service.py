@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from etcdshim.accounts.access import Access
+from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
 from etcdshim.backend import Backend
 from etcdshim.limits import Limits
@@ -24,6 +25,8 @@ class WatchService:
     async def watch(self, stream: Stream) -> None:
         """See WatchSession.run."""
         check_call(stream, self._backend)
+        if not self._hub.is_listening:  # or a watch from now on would be told of the past
+            await catch_up(self._backend)
         session = WatchSession(
             stream, self._backend, self._hub, self._limits, self._headers, self._access
         )

@@ -274,8 +274,10 @@ async def test_a_member_that_cannot_tell_whether_a_watch_is_allowed_ends_the_str
 ) -> None:
     """Clients connect anew after that; a watch that is canceled they give up."""
 
-    async def without_quorum(_backend: MemoryBackend) -> None:
-        raise RequestTimedOut
+    def without_quorum(_backend: MemoryBackend) -> asyncio.Future[None]:
+        barrier = asyncio.get_running_loop().create_future()
+        barrier.set_exception(RequestTimedOut())
+        return barrier
 
     token = await server.log_in("ann")
     monkeypatch.setattr(MemoryBackend, "barrier", without_quorum)

@@ -202,6 +202,9 @@ class Unproven(MemoryBackend):
     is_proven = False
     failure = None
 
+    def leader(self):
+        return 0  # it has not heard the others yet
+
     def barrier(self):
         if self.failure is not None:
             raise self.failure

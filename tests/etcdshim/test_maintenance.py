@@ -12,7 +12,7 @@ from etcdshim.api.services import Services
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream, Streaming
-from racos.errors import Corrupt
+from racos.errors import Corrupt, RequestTimedOut
 from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch
 from tests.etcdshim.fakes import FakeStream, Server, make_server
 
@@ -301,6 +301,27 @@ async def test_a_slow_reader_holds_nothing_up_and_its_departure_frees_everything
     await asyncio.wait([backup.task])
     with pytest.raises(asyncio.CancelledError):
         backup.task.result()
+
+
+@pytest.mark.parametrize("others", ["answer", "are silent", "refuse"])
+async def test_a_backup_that_may_lack_writes_is_made_and_the_log_says_so(
+    others, monkeypatch, caplog
+) -> None:
+    class Asking(MemoryBackend):
+        def barrier(self):
+            future = asyncio.get_running_loop().create_future()
+            if others == "answer":
+                future.set_result(None)
+            elif others == "refuse":
+                future.set_exception(RequestTimedOut())
+            return future
+
+    monkeypatch.setattr("etcdshim.api.catch_up.WAIT_SECONDS", 0.01)
+    backend = Asking()
+    backup = Backup(backend, Services(backend))
+    await asyncio.wait_for(backup.task, 5)
+    assert backup.answers()[-1].remaining_bytes == 0
+    assert ("snapshot.behind revision=1" in caplog.text) == (others != "answer")
 
 
 async def test_only_so_many_backups_at_once() -> None:
