@@ -21,9 +21,9 @@ def check_range(request: pb.RangeRequest) -> None:
 
 
 def check_streamed(request: pb.RangeRequest) -> None:
-    """What a list in parts cannot do: they come in the order of keys, each complete."""
+    """What etcd refuses of a list in parts. A sort target without an order is not among it."""
     by_key = request.sort_target == pb.RangeRequest.KEY
-    if not by_key or request.sort_order == pb.RangeRequest.DESCEND:
+    if request.sort_order and not (by_key and request.sort_order == pb.RangeRequest.ASCEND):
         raise Refusal.STREAM_SORTED.error()
     if (
         request.min_mod_revision

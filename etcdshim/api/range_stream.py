@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from etcdshim.accounts.access import Access
@@ -13,7 +14,7 @@ from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Stream
-from racos.mvcc.command import Range, RangeResult
+from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.varint import varint
 
 FIRST_KEYS: Final = 10  # the first part is there at once
@@ -49,12 +50,13 @@ class RangeStreamService:
             elif is_ahead([wanted], self._backend):
                 await catch_up(self._backend)
             await self._access.admit(wanted, stream)
-            await self._send(wanted, stream)
+            by_key = wanted.sort_target == pb.RangeRequest.KEY
+            await (self._send if by_key else self._send_sorted)(wanted, stream)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
     async def _send(self, wanted: Range, stream: Stream) -> None:
-        """Only the last part has a header, the count of all keys, and whether there are more."""
+        """In the order of keys, each part is read when it is its turn."""
         left = wanted.limit if wanted.limit > 0 else 0  # 0: no end
         keys = FIRST_KEYS
         begun: RangeResult | None = None  # the first part
@@ -64,18 +66,36 @@ class RangeStreamService:
             begun = begun or part
             if left:
                 left -= len(part.kvs)
-            is_last = not part.more or (wanted.limit > 0 and left == 0)
-            body = b"".join(await long_answers.keys(self._backend, convert.KVS_TAG, part.kvs))
-            if is_last:
-                end = pb.RangeResponse(more=part.more, count=begun.count)
-                body = self._headers.encoded(begun.revision) + body + end.SerializeToString()
-            await stream.send(_RESPONSE_TAG + varint(len(body)) + body)
-            if is_last:
+            if not part.more or (wanted.limit > 0 and left == 0):
+                await self._send_part(part.kvs, stream, begun._replace(more=part.more))
                 return
+            keys = _next_size(keys, await self._send_part(part.kvs, stream))
             revision = wanted.revision if wanted.revision > 0 else begun.revision
             wanted = wanted._replace(key=part.kvs[-1].key + b"\0", revision=revision)
-            keys = _next_size(keys, len(body))
             await long_work.others_first()
+
+    async def _send_sorted(self, wanted: Range, stream: Stream) -> None:
+        """Any key may be the first, so all are read at once, as for Range; large values are not."""
+        whole = await self._read(wanted, stream)
+        start, keys = 0, FIRST_KEYS
+        while start + keys < len(whole.kvs):
+            size = await self._send_part(whole.kvs[start : start + keys], stream)
+            start, keys = start + keys, _next_size(keys, size)
+            await long_work.others_first()
+            self._access.check(wanted, stream)
+        await self._send_part(whole.kvs[start:], stream, whole)
+
+    async def _send_part(
+        self, kvs: Sequence[KeyValue], stream: Stream, end: RangeResult | None = None
+    ) -> int:
+        """Returns its size. Only the last part, which is given `end`, has a header, the count of
+        all keys, and whether there are more."""
+        body = b"".join(await long_answers.keys(self._backend, convert.KVS_TAG, kvs))
+        if end is not None:
+            rest = pb.RangeResponse(more=end.more, count=end.count)
+            body = self._headers.encoded(end.revision) + body + rest.SerializeToString()
+        await stream.send(_RESPONSE_TAG + varint(len(body)) + body)
+        return len(body)
 
     async def _read(self, command: Range, stream: Stream) -> RangeResult:
         if command.range_end and self._backend.is_long(command):

@@ -46,7 +46,8 @@ async def filled(count: int, size: int = 8) -> Server:
     return server
 
 
-async def test_all_parts_together_are_the_answer_of_range() -> None:
+@pytest.mark.parametrize("target", pb.RangeRequest.SortTarget.keys())
+async def test_all_parts_together_are_the_answer_of_range(target: str) -> None:
     draw = Random(7)
     server = await filled(700)
     for number in draw.sample(range(700), 60):
@@ -60,7 +61,8 @@ async def test_all_parts_together_are_the_answer_of_range() -> None:
             "revision": draw.choice([0, 0, 300, 720]),
             "keys_only": draw.random() < 0.2,
             "count_only": draw.random() < 0.2,
-            "sort_order": draw.choice([pb.RangeRequest.NONE, pb.RangeRequest.ASCEND]),
+            "sort_order": draw.choice(["NONE", "ASCEND"] if target == "KEY" else ["NONE"]),
+            "sort_target": target,
         }
         whole = await server.range(pb.RangeRequest(**fields))  # type: ignore[arg-type]
         parts = await in_parts(server, **fields)
@@ -74,9 +76,10 @@ async def test_all_parts_together_are_the_answer_of_range() -> None:
             assert (part.count, part.more) == (0, False)
 
 
-async def test_the_first_keys_are_there_at_once_and_no_part_is_large() -> None:
+@pytest.mark.parametrize("target", ["KEY", "MOD"])
+async def test_the_first_keys_are_there_at_once_and_no_part_is_large(target: str) -> None:
     server = await filled(600, 4096)
-    parts = await in_parts(server, **ALL)
+    parts = await in_parts(server, **ALL, sort_target=target)
     assert len(parts[0].kvs) == 10
     assert max(part.ByteSize() for part in parts) < 2 * PART_BYTES
     assert len(parts) < 30
@@ -120,7 +123,11 @@ async def test_a_compaction_meanwhile_ends_the_list() -> None:
         ({}, 3, "etcdserver: key is not provided"),
         ({"key": b"k", "sort_order": 9}, 3, "etcdserver: invalid sort option"),
         ({"sort_order": 2, **ALL}, 12, "RangeStream does not support custom sort orders"),
-        ({"sort_target": 1, **ALL}, 12, "RangeStream does not support custom sort orders"),
+        (
+            {"sort_order": 1, "sort_target": 1, **ALL},
+            12,
+            "RangeStream does not support custom sort orders",
+        ),
         ({"max_mod_revision": 9, **ALL}, 12, "RangeStream does not support revision filters"),
         ({"revision": 99, **ALL}, 11, "etcdserver: mvcc: required revision is a future revision"),
     ],
