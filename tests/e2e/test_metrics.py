@@ -72,6 +72,17 @@ def test_what_etcds_alerts_read_is_there(cluster: LocalCluster) -> None:
     assert [name for name in READ_BY_ETCD if not re.search(rf"^{name}[ {{]", text, re.M)] == []
 
 
+def test_whole_numbers_are_written_as_etcd_writes_them(
+    cluster: LocalCluster, stock: EtcdCluster
+) -> None:
+    """Scripts compare them as text, or with the shell's `-eq`."""
+    for each in (stock, cluster):
+        text = ask(each.endpoints()[0], "/metrics")[1]
+        assert "\netcd_server_has_leader 1\n" in text
+        assert re.findall(r"^(?:etcd|grpc|os|process)_.*\.0$", text, re.MULTILINE) == []
+    assert "\nracos_votes 1.0\n" in text
+
+
 def test_calls_are_counted(cluster: LocalCluster) -> None:
     endpoint = cluster.endpoints()[0]
     method = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'

@@ -6,6 +6,7 @@ Collected when somebody asks, never on the way of a request.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -22,6 +23,8 @@ from racos.node.node import Node
 
 # Counters whose names have no `_total` in etcd; the library adds it to all.
 _BARE = (b"etcd_server_health_success", b"etcd_server_health_failures")
+# Where etcd writes 1, the library writes 1.0, and scripts that were made for etcd compare the text.
+_WHOLE = re.compile(rb"^((?:etcd|grpc|os|process)_.*)\.0$", re.MULTILINE)
 _OLDER_CODES_MAX = 10_000  # counted: each is read from the index
 
 
@@ -225,4 +228,4 @@ class Metrics:
         text = generate_latest(self._registry)
         for name in _BARE:
             text = text.replace(name + b"_total", name)
-        return text
+        return _WHOLE.sub(rb"\1", text)
