@@ -83,7 +83,7 @@ class ClusterService:
         check_call(call, self._backend)
         await self._access.demand(call, Guard.check_root)
         if not await self._until(lambda: self._backend.may_leave(request.ID), HEAR_SECONDS):
-            raise Refusal.TOO_FEW_MEMBERS.error()
+            raise self._why_needed(request.ID).error()
         try:
             await self._remove(request.ID, call)
         except GrpcError:
@@ -133,6 +133,12 @@ class ClusterService:
             await self._change(MemberLeave(id_), call)
             if not await self._until(lambda: not self._is_member(id_)):
                 raise still_leaving(id_)
+
+    def _why_needed(self, id_: int) -> Refusal:
+        """As etcd tells them apart: the others have never started, or they are down."""
+        stay = [each for each in self._backend.members() if each.id != id_ and not each.is_learner]
+        started = sum(bool(each.name) for each in stay)
+        return Refusal.UNHEALTHY if started > len(stay) // 2 else Refusal.TOO_FEW_MEMBERS
 
     async def _barrier(self) -> None:
         """From here on, this member knows of every change that was answered before."""

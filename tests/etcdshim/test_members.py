@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+from etcdshim.api import cluster
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
@@ -87,8 +88,23 @@ async def test_what_the_members_do_not_allow(server: Server) -> None:
     nobody = pb.MemberRemoveRequest(ID=9)
     assert await refusal(server, "MemberRemove", nobody) == "etcdserver: member not found"
     await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=3))
-    with pytest.raises(GrpcError, match="not enough started members"):
+    with pytest.raises(GrpcError, match="unhealthy cluster"):  # no other one answers this backend
         await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=1))
+
+
+@pytest.mark.parametrize(
+    ("third_has_started", "text"),
+    [(True, "etcdserver: unhealthy cluster"), (False, "not enough started members")],
+)
+async def test_members_that_are_down_are_told_from_those_that_never_started(
+    server: Server, monkeypatch: pytest.MonkeyPatch, third_has_started: bool, text: str
+) -> None:
+    monkeypatch.setattr(cluster, "HEAR_SECONDS", 0.0)
+    if not third_has_started:
+        await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=3))
+        await server.call("/etcdserverpb.Cluster/MemberAdd", pb.MemberAddRequest(peerURLs=[NEW]))
+    monkeypatch.setattr(MemoryBackend, "may_leave", lambda *_: False)
+    assert text in await refusal(server, "MemberRemove", pb.MemberRemoveRequest(ID=2))
 
 
 async def test_who_has_just_started_hears_from_the_others_before_it_refuses(

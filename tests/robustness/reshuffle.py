@@ -24,6 +24,7 @@ MEMBERS_MAX = 7
 _CALL_SECONDS = 8.0
 _REFUSALS = (
     "not enough started members",
+    "unhealthy cluster",
     "too many learner",
     "in sync with leader",
     "need every member to know them",
