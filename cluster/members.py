@@ -44,9 +44,8 @@ def add(cluster: LocalCluster, count: int, seconds: float) -> list[str]:
     voters = (len(cluster.names) - 1) // 2 * 2 + 1
 
     def have_votes() -> bool:
-        waiting = sum(_runs(cluster, name) and not cluster.is_ready(name) for name in cluster.names)
-        spare = len(cluster.names) - voters
-        return _figure(cluster, "racos_voters") == voters and waiting <= spare
+        are_ready = all(cluster.is_ready(name) for name in cluster.names if _runs(cluster, name))
+        return _figure(cluster, "racos_voters") == voters and are_ready
 
     _wait(have_votes, seconds, "they have no vote yet")
     return names

@@ -343,7 +343,7 @@ class Supervisor:
         deadline = time.monotonic() + timeout
         while waiting:
             for name in list(waiting):
-                if self._has_started(name, path or self.ready_path):
+                if self._get(name, path or self.ready_path) is not None:
                     waiting.remove(name)
                     if on_ready is not None:
                         on_ready(name)
@@ -416,9 +416,6 @@ class Supervisor:
             raise ClusterError(f"{name} does not run")
         return self._processes[name]
 
-    def _has_started(self, name: str, path: str) -> bool:
-        return self._get(name, path) is not None
-
     def _last_words(self, name: str) -> str:
         return self.last_log_line(name) or f"nothing yet in {self.log_path(name)}"
 
@@ -439,13 +436,6 @@ class LocalCluster(Supervisor):
             ]
         # -P: a directory called `cluster` where the command is typed must not be taken for ours.
         return [sys.executable, "-P", "-m", f"{__package__}.cli", "serve", *flags]
-
-    def _has_started(self, name: str, path: str) -> bool:
-        """Of an even number of nodes one may run without a vote, and is never ready then."""
-        if super()._has_started(name, path):
-            return True
-        figures = {} if len(self.names) % 2 else self._figures(name)
-        return figures.get("racos_votes") == 0 and figures["racos_voters"] < len(self.names)
 
 
 def _environ() -> dict[str, str]:

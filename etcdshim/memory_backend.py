@@ -272,9 +272,10 @@ class MemoryBackend:
         table = self._store.members.members
         if not table.positions:
             return (MemberInfo(self.member_id, "memory", (), (), False),)
+        learners = [each.occupant for each in table.followers if not each.wants_vote]
         return [
-            MemberInfo(*member[:3], (), number >= len(table.positions))
-            for number, member in enumerate(table.everyone)
+            MemberInfo(*member[:3], (), member in learners)
+            for member in table.everyone
             if member is not None
         ]
 

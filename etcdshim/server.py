@@ -173,14 +173,13 @@ class NodeBackend:
 
     def members(self) -> Sequence[MemberInfo]:
         node = self._node
-        voters = node.identity.voters or len(node.identity.members)
         return [
             MemberInfo(
                 member.id,
                 member.name or node.told_name(lane),
                 member.peer_urls,
                 node.client_urls(lane),
-                lane >= voters,
+                node.is_learner(lane),
             )
             for lane, member in enumerate(node.identity.members)
             if member.id and not (node.has_left and member.id == node.member_id)

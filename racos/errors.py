@@ -19,8 +19,7 @@ class RequestTimedOut(Unavailable):
 
 
 class NotForLearner(Unavailable):
-    """This member has no vote: it can neither write nor tell what is newest. Nothing was
-    proposed."""
+    """This member has no vote, and nobody writes or reads for it. Nothing was proposed."""
 
     def __init__(self) -> None:
         super().__init__("etcdserver: rpc not supported for learner")

@@ -119,7 +119,8 @@ class ClusterService:
             raise Refusal.MEMBER_NOT_FOUND.error()
         if not member.is_learner:
             raise Refusal.NO_LEARNER.error()
-        if not self._backend.may_vote(request.ID):
+        # One that has just said that it is ready may not have told this member yet.
+        if not await self._until(lambda: self._backend.may_vote(request.ID), HEAR_SECONDS):
             raise Refusal.LEARNER_NOT_READY.error()
         await self._grow(MemberPromote(request.ID), call)
         response = pb.MemberPromoteResponse(members=self._members())

@@ -1,7 +1,8 @@
 """A member without a vote: it learns what the others decide, and says nothing about it.
 
 It takes decided history, chunk by chunk, from whoever is ahead, and so has the same state a moment
-later. It has no lane. Among the peers it counts itself as the one behind the last lane.
+later. It has no lane: its writes and reads are made by a voter (`racos.node.growth.relay`).
+Among the peers it counts itself as the one behind the last lane.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ class Follower:
     """Implements `racos.core.engine.Engine`; `settings.lane` is the number of lanes."""
 
     stirred = False  # nothing follows from what others say of open slots
-    leases = None  # its linearizable reads are refused
+    leases = None  # each of its linearizable reads asks a voter
 
     def __init__(self, settings: Settings, now: float, past: Recovered) -> None:
         total = settings.quorum.total
@@ -76,7 +77,7 @@ class Follower:
         self.settings = settings
         self.quorum = settings.quorum
         self.peers = Peers(total + 1, total, settings.suspect_after, now, settings.rounds_max)
-        self.barrier = Barrier(settings.quorum.answers, settings.incarnation << 32)
+        self.barrier = Barrier(1, settings.incarnation << 32)
         self.window = _Progress(total, past.frontier)
         self.agreement = _Counting()
         self.configs = Configs(settings.quorum.faults, settings.rounds_max, past.configs)
@@ -87,6 +88,8 @@ class Follower:
         self._asked_at = now - ASK_SECONDS
         self._beat_at = now - settings.beat_every
         self._source: int | None = None  # of the newest history
+        self._fetching = -1  # the frontier from which one that is ahead was asked last
+        self._followed = -1, -1  # who was asked last for what it does not have yet, and for what
         self._sends: list[tuple[int, Message]] = []
         self._records: list[Record] = []
         self._applied: list[tuple[int, Payload]] = []
@@ -124,10 +127,18 @@ class Follower:
         """For what comes next."""
         best = self._ahead()
         if best is not None:
-            self._asked_at = self._now
+            self._asked_at, self._fetching = self._now, self.window.frontier
             self._sends.append((best, Ask(self.window.frontier)))
 
+    def follow(self, peer: int) -> None:
+        """Somebody here waits for what comes next: that voter is to tell as soon as it has it."""
+        frontier = self.window.frontier
+        if frontier != self._fetching and (peer, frontier) != self._followed:
+            self._followed, self._source = (peer, frontier), None
+            self._sends.append((peer, Ask(frontier)))
+
     def peer_up(self, peer: int) -> None:
+        self._followed = -1, -1
         self.peers.heard(peer, self._now)
 
     def peer_down(self, peer: int) -> None:
@@ -175,7 +186,8 @@ class Follower:
         return False
 
     def read(self, ticket: int) -> None:
-        """It cannot know what was acknowledged: whoever waits is told when time is up."""
+        """It goes when a voter has said how far the history must be here, and it is."""
+        self.barrier.add(ticket)
 
     def persisted(self, token: int) -> None:
         """It promises nothing."""
@@ -186,6 +198,7 @@ class Follower:
     # -- effects ---------------------------------------------------------------------------------
 
     def take_effects(self) -> Effects:
-        effects = Effects(self._records, 0, self._sends, self._applied, [], [], [], [], None)
+        reads = self.barrier.take_ready(self.window.frontier)
+        effects = Effects(self._records, 0, self._sends, self._applied, [], [], [], reads, None)
         self._records, self._sends, self._applied = [], [], []
         return effects

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -78,7 +79,8 @@ def assemble(
     values = Values(common, keeper.catalog, options.cache_bytes)
     healer = Healer(common, keeper.catalog, values, keeper.writer, options.healing)
     # From commands to batches, and from decided batches to the store.
-    encoder = BatchEncoder(codec, options.inline_limit)
+    # Without a vote nothing is coded here: the voter does that who proposes it.
+    encoder = BatchEncoder(codec, options.inline_limit if me < quorum.total else sys.maxsize)
     batcher = Batcher(encoder, kit.bounded(options.limits))
     store = Store(shelf, keeper.referred, outdated=values.outdated)
     applier = Applier(store, calls.load, calls.tell, read_applied(shelf).position)

@@ -13,12 +13,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
+from functools import partial
 from math import inf
-from typing import TypeAlias
+from typing import Any, TypeAlias, cast
 
 from racos.core.config import Change
 from racos.core.effects import Chunk, Effects
 from racos.core.engine import Engine, History
+from racos.core.follower import Follower
 from racos.core.generations import NOWHERE, Regroup
 from racos.core.messages import (
     AppliedRecord,
@@ -45,14 +47,17 @@ from racos.node.engines import KITS, Kit
 from racos.node.fragments.rebuild import rebuild_open
 from racos.node.fragments.values import Loaded
 from racos.node.growth import frames
+from racos.node.growth.deputy import Deputy
 from racos.node.growth.guests import Guests
 from racos.node.growth.kept import read_begun, read_kept
 from racos.node.growth.planner import Planner
 from racos.node.growth.recoder import Recoder
+from racos.node.growth.relay import Relay
 from racos.node.growth.succession import Succession
 from racos.node.integrity.memory_loss import memory_of, silence_of
 from racos.node.log import records
 from racos.node.peers import shorthand, wire
+from racos.node.peers.relay_messages import Declined, ReadAnswer, Relaying
 from racos.node.ports import Options, World
 from racos.node.requests import batch_codec
 from racos.node.requests.batcher import Proposal, Replies, Reply
@@ -105,7 +110,6 @@ class Driver:
         self.vow_file = world.vow
         if hello is not None and world.vow is not None:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
-        self._hello = hello
         self._member_id = options.member_id
         self._flusher = world.flusher
         self._clock = world.clock
@@ -114,8 +118,8 @@ class Driver:
         self._applied = world.applied
         self.votes = self.me < self.quorum.total
         if not self.votes:  # before the parts are given these calls
-            self.submit = self.read = _refuse  # type: ignore[assignment,method-assign]
-            self.submit_all = self.read_all = _refuse  # type: ignore[assignment,method-assign]
+            for name in ("submit", "submit_all", "read", "read_all"):
+                setattr(self, name, partial(self._if_served, getattr(self, name)))
         parts = assemble(settings, codec, world, options, self._calls())
         self._outbound = parts.outbound
         self._encoder = parts.encoder
@@ -140,6 +144,9 @@ class Driver:
         self.generation = NOWHERE if options.is_new else generations.newest.number
         self.guests = Guests(self, generations, self._clock)
         self.planner = Planner(self, settings)
+        self.relay = None if self.votes else Relay(self, settings, options.member_id)
+        self.deputy = Deputy(self, settings, self._encoder)
+        self._hello = hello and hello._replace(life=self.deputy.life)
         self.tell = self._outbound.tell
         self.report = world.report
         memory = memory_of(world.vow, self.healer, self.quorum)
@@ -222,6 +229,13 @@ class Driver:
         """As `submit`, of puts that came together: see `Replies`."""
         self.batcher.add_all(puts, replies, self._clock())
 
+    def _if_served(self, call: Callable[..., None], *asked: Any) -> None:
+        """A write or a linearizable read without a vote; its last argument is the reply."""
+        if self.relay is not None and self.relay.serves:
+            call(*asked)
+        else:
+            asked[-1].set_exception(NotForLearner())
+
     def turn(self, hurried: bool = False) -> bool:
         """Do everything that the inputs since the last turn make possible. True if it is worth
         calling again at once. `hurried`: leave what only time brings to the next turn, if possible.
@@ -271,7 +285,9 @@ class Driver:
         if self.is_removed:
             return
         batcher = self.batcher
-        if batcher.waiting or batcher.ready:
+        if self.relay is not None:
+            self.relay.turn(cast(Follower, self.replica), now)
+        elif batcher.waiting or batcher.ready:
             self._propose(now)
         effects = self.replica.take_effects()
         self._frontier = self.replica.window.frontier
@@ -325,6 +341,8 @@ class Driver:
 
     def _due(self, now: float) -> float:
         """When to propose what waits."""
+        if self.relay is not None:
+            return now  # it has no part in rounds
         return self.batcher.due(now, self._frontier // self.quorum.total)
 
     def _append(self, effects: Effects, now: float) -> None:
@@ -423,7 +441,8 @@ class Driver:
         batch = batch_codec.unpack(payload.descriptor, round_, lane)
         if batch.change is not None:
             self._change_configuration(position, batch.change)
-        self.applier.add(self.catalog.place(position), batch.commands, None)
+        replies = self.relay.replies(payload.descriptor) if self.relay else None
+        self.applier.add(self.catalog.place(position), batch.commands, replies)
 
     def _throttle(self, proposal: Proposal, seconds: float) -> None:
         """An own batch was decided so long after its proposal. Narrow ways count only if no
@@ -459,6 +478,8 @@ class Driver:
 
     def _apply(self, *, in_steps: bool = False) -> None:
         """Apply what can be applied; the index has it as a step once the log was told."""
+        if self.guests.waiting:  # first: they apply it meanwhile
+            self.guests.tell_waiting()
         self.applier.run(in_steps=in_steps)
         if self.applier.between_batches:
             self.checkpoint.reached(self.applier.position)
@@ -536,6 +557,8 @@ class Driver:
 
     def listen(self, on: bool) -> None:
         """Whether somebody here wants to hear of changes at once."""
+        if self.relay is not None:
+            self.relay.listens = on
         if self._hello is not None and self._hello.listens != on:
             self._greet(self._hello._replace(listens=on))
 
@@ -562,6 +585,8 @@ class Driver:
         self._applied(0, 0)
         for proposal in self._in_flight.values():
             proposal.fail(RequestTimedOut())
+        if self.relay:
+            self.relay.fail_all(RequestTimedOut())
         self._reads.fail_all(RequestTimedOut())
 
     def _show(self) -> None:
@@ -700,11 +725,14 @@ class Driver:
         is_batch = any(isinstance(message, Pay) for message in messages)
         self.replica.peers.heard_whole(sender, self._clock(), is_batch=is_batch)
 
-    def _on_rare(self, sender: int, message: wire.Remark | Transfer | Message) -> None:
+    def _on_rare(self, sender: int, message: wire.Remark | Transfer | Relaying | Message) -> None:
         if isinstance(message, Transfer):
             self.keeper.on_message(sender, message, self._frontier)
         elif isinstance(message, wire.Remark):
             self._on_remark(sender, message)
+        elif isinstance(message, Relaying):
+            if self.relay is not None and isinstance(message, Declined | ReadAnswer):
+                self.relay.on_message(sender, message, self._clock())
         else:
             self.replica.receive(sender, message)
 
@@ -789,6 +817,8 @@ class Driver:
         for proposal in self._in_flight.values():
             if proposal.deadline <= now:
                 proposal.expire(now)
+        if self.relay:
+            self.relay.sweep(now)
         self._reads.expire(now)
         self.replica.barrier.drop(self._reads.__contains__)
 
@@ -797,6 +827,7 @@ class Driver:
         """Whether nothing waits for ticks: nobody here for an answer, and no work in parts."""
         return not (
             self._in_flight
+            or self.relay
             or self._reads
             or self._tokens
             or self._lazy_since is not None
@@ -862,10 +893,6 @@ class Driver:
         self.batcher.fail_all(error)
         for proposal in self._in_flight.values():
             proposal.fail(error)
+        if self.relay:
+            self.relay.fail_all(error)
         self._reads.fail_all(error)
-
-
-def _refuse(*asked: object) -> None:
-    """In the place of a write or a linearizable read, of which the last argument is the reply."""
-    reply = asked[-1]
-    reply.set_exception(NotForLearner())  # type: ignore[attr-defined]

@@ -303,7 +303,11 @@ class Node:
         if self._data.room.is_short:
             return 0
         quota = self.config.quota_backend_bytes
-        return quota - self._used_bytes() if quota else inf
+        if not quota:
+            return inf
+        # Without a vote it has no fragments, but what it writes has to fit at those who do.
+        others = 0 if self.driver.votes else self.driver.store.usage.coded_bytes
+        return quota - self._used_bytes() - others // self.driver.quorum.data
 
     def _used_bytes(self) -> int:
         """What this replica's disk must hold for what can still be read: what the index names in
@@ -746,7 +750,7 @@ class Node:
 
     def _is_undecided(self) -> bool | None:
         proof = self.driver.proof
-        return proof.comparison.undecided if proof.proven else None
+        return proof.comparison.undecided if proof.proven and self.driver.votes else None
 
     def _propose_unwaited(self, command: Command) -> None:
         """Propose what nobody waits for; if it fails, whoever wanted it will want it again."""
@@ -792,6 +796,14 @@ class Node:
             if member.id not in (0, self.member_id, leaving)
             and not (lane in hellos and hellos[lane].grows)
         ]
+
+    def is_learner(self, lane: int) -> bool:
+        """Whether that member has no vote and waits for none, so that it takes no writes."""
+        identity, table = self.identity, self.driver.store.members.members
+        id_ = identity.members[lane].id
+        if any(each is not None and each.id == id_ for each in table.everyone):
+            return any(each.occupant.id == id_ and not each.wants_vote for each in table.followers)
+        return lane >= (identity.voters or len(identity.members))  # the state is not here yet
 
     def may_leave(self, id_: int) -> bool:
         """Whether enough others answer to go on without that member."""

@@ -8,10 +8,12 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Batch(_message.Message):
-    __slots__ = ("commands",)
+    __slots__ = ("commands", "tag")
     COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    TAG_FIELD_NUMBER: _ClassVar[int]
     commands: _containers.RepeatedCompositeFieldContainer[Command]
-    def __init__(self, commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ...) -> None: ...
+    tag: bytes
+    def __init__(self, commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., tag: _Optional[bytes] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("put", "delete_range", "txn", "compact", "lease_grant", "lease_revoke", "lease_renew", "lease_expire", "lane_off", "lane_on", "alarm_switch", "load", "by_user", "auth_switch", "token_key", "user_add", "user_delete", "user_password", "user_grant", "user_revoke", "role_add", "role_delete", "role_grant", "role_revoke", "members_found", "member_add", "member_remove", "member_update", "member_join", "member_promote", "member_leave", "regroup", "recode", "members_settled")

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Frame(_message.Message):
-    __slots__ = ("pays", "states", "votes", "decides", "holds", "skips", "asks", "probes", "probe_replies", "beat", "chunk", "fragment_requests", "fragment_replies", "hello", "behind", "state_request", "state_chunk", "vow_requests", "vow_replies", "lease_asks", "lease_grants", "notices", "noted", "hash_requests", "hash_replies", "samples", "absences", "bridged", "ballots", "settled", "pulls")
+    __slots__ = ("pays", "states", "votes", "decides", "holds", "skips", "asks", "probes", "probe_replies", "beat", "chunk", "fragment_requests", "fragment_replies", "hello", "behind", "state_request", "state_chunk", "vow_requests", "vow_replies", "lease_asks", "lease_grants", "notices", "noted", "relayed", "declined", "read_asks", "read_answers", "hash_requests", "hash_replies", "samples", "absences", "bridged", "ballots", "settled", "pulls")
     PAYS_FIELD_NUMBER: _ClassVar[int]
     STATES_FIELD_NUMBER: _ClassVar[int]
     VOTES_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +32,10 @@ class Frame(_message.Message):
     LEASE_GRANTS_FIELD_NUMBER: _ClassVar[int]
     NOTICES_FIELD_NUMBER: _ClassVar[int]
     NOTED_FIELD_NUMBER: _ClassVar[int]
+    RELAYED_FIELD_NUMBER: _ClassVar[int]
+    DECLINED_FIELD_NUMBER: _ClassVar[int]
+    READ_ASKS_FIELD_NUMBER: _ClassVar[int]
+    READ_ANSWERS_FIELD_NUMBER: _ClassVar[int]
     HASH_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     HASH_REPLIES_FIELD_NUMBER: _ClassVar[int]
     SAMPLES_FIELD_NUMBER: _ClassVar[int]
@@ -63,6 +67,10 @@ class Frame(_message.Message):
     lease_grants: _containers.RepeatedScalarFieldContainer[int]
     notices: _containers.RepeatedCompositeFieldContainer[Notice]
     noted: _containers.RepeatedScalarFieldContainer[int]
+    relayed: Relayed
+    declined: _containers.RepeatedScalarFieldContainer[bytes]
+    read_asks: _containers.RepeatedScalarFieldContainer[int]
+    read_answers: _containers.RepeatedCompositeFieldContainer[ReadAnswer]
     hash_requests: _containers.RepeatedCompositeFieldContainer[HashRequest]
     hash_replies: _containers.RepeatedCompositeFieldContainer[HashReply]
     samples: _containers.RepeatedCompositeFieldContainer[Sample]
@@ -71,7 +79,7 @@ class Frame(_message.Message):
     ballots: _containers.RepeatedCompositeFieldContainer[Ballot]
     settled: _containers.RepeatedCompositeFieldContainer[Settled]
     pulls: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, pays: _Optional[_Iterable[_Union[Pay, _Mapping]]] = ..., states: _Optional[_Iterable[_Union[State, _Mapping]]] = ..., votes: _Optional[_Iterable[_Union[Vote, _Mapping]]] = ..., decides: _Optional[_Iterable[_Union[Decide, _Mapping]]] = ..., holds: _Optional[_Iterable[_Union[Hold, _Mapping]]] = ..., skips: _Optional[_Iterable[_Union[Skip, _Mapping]]] = ..., asks: _Optional[_Iterable[int]] = ..., probes: _Optional[_Iterable[int]] = ..., probe_replies: _Optional[_Iterable[_Union[ProbeReply, _Mapping]]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ..., fragment_requests: _Optional[_Iterable[_Union[FragmentRequest, _Mapping]]] = ..., fragment_replies: _Optional[_Iterable[_Union[FragmentReply, _Mapping]]] = ..., hello: _Optional[_Union[Hello, _Mapping]] = ..., behind: _Optional[_Union[Behind, _Mapping]] = ..., state_request: _Optional[_Union[StateRequest, _Mapping]] = ..., state_chunk: _Optional[_Union[StateChunk, _Mapping]] = ..., vow_requests: _Optional[_Iterable[_Union[VowRequest, _Mapping]]] = ..., vow_replies: _Optional[_Iterable[_Union[VowReply, _Mapping]]] = ..., lease_asks: _Optional[_Iterable[int]] = ..., lease_grants: _Optional[_Iterable[int]] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., noted: _Optional[_Iterable[int]] = ..., hash_requests: _Optional[_Iterable[_Union[HashRequest, _Mapping]]] = ..., hash_replies: _Optional[_Iterable[_Union[HashReply, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[Sample, _Mapping]]] = ..., absences: _Optional[_Iterable[_Union[Absence, _Mapping]]] = ..., bridged: _Optional[_Iterable[int]] = ..., ballots: _Optional[_Iterable[_Union[Ballot, _Mapping]]] = ..., settled: _Optional[_Iterable[_Union[Settled, _Mapping]]] = ..., pulls: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, pays: _Optional[_Iterable[_Union[Pay, _Mapping]]] = ..., states: _Optional[_Iterable[_Union[State, _Mapping]]] = ..., votes: _Optional[_Iterable[_Union[Vote, _Mapping]]] = ..., decides: _Optional[_Iterable[_Union[Decide, _Mapping]]] = ..., holds: _Optional[_Iterable[_Union[Hold, _Mapping]]] = ..., skips: _Optional[_Iterable[_Union[Skip, _Mapping]]] = ..., asks: _Optional[_Iterable[int]] = ..., probes: _Optional[_Iterable[int]] = ..., probe_replies: _Optional[_Iterable[_Union[ProbeReply, _Mapping]]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ..., fragment_requests: _Optional[_Iterable[_Union[FragmentRequest, _Mapping]]] = ..., fragment_replies: _Optional[_Iterable[_Union[FragmentReply, _Mapping]]] = ..., hello: _Optional[_Union[Hello, _Mapping]] = ..., behind: _Optional[_Union[Behind, _Mapping]] = ..., state_request: _Optional[_Union[StateRequest, _Mapping]] = ..., state_chunk: _Optional[_Union[StateChunk, _Mapping]] = ..., vow_requests: _Optional[_Iterable[_Union[VowRequest, _Mapping]]] = ..., vow_replies: _Optional[_Iterable[_Union[VowReply, _Mapping]]] = ..., lease_asks: _Optional[_Iterable[int]] = ..., lease_grants: _Optional[_Iterable[int]] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., noted: _Optional[_Iterable[int]] = ..., relayed: _Optional[_Union[Relayed, _Mapping]] = ..., declined: _Optional[_Iterable[bytes]] = ..., read_asks: _Optional[_Iterable[int]] = ..., read_answers: _Optional[_Iterable[_Union[ReadAnswer, _Mapping]]] = ..., hash_requests: _Optional[_Iterable[_Union[HashRequest, _Mapping]]] = ..., hash_replies: _Optional[_Iterable[_Union[HashReply, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[Sample, _Mapping]]] = ..., absences: _Optional[_Iterable[_Union[Absence, _Mapping]]] = ..., bridged: _Optional[_Iterable[int]] = ..., ballots: _Optional[_Iterable[_Union[Ballot, _Mapping]]] = ..., settled: _Optional[_Iterable[_Union[Settled, _Mapping]]] = ..., pulls: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Pay(_message.Message):
     __slots__ = ("lane", "round", "previous", "held", "values", "coded", "spare")
@@ -252,7 +260,7 @@ class FragmentReply(_message.Message):
     def __init__(self, number: _Optional[int] = ..., held: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id")
+    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_URLS_FIELD_NUMBER: _ClassVar[int]
     LISTENS_FIELD_NUMBER: _ClassVar[int]
@@ -265,6 +273,7 @@ class Hello(_message.Message):
     GATHERS_FIELD_NUMBER: _ClassVar[int]
     SHORT_KINDS_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    LIFE_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_urls: _containers.RepeatedScalarFieldContainer[str]
     listens: bool
@@ -277,7 +286,24 @@ class Hello(_message.Message):
     gathers: bool
     short_kinds: int
     member_id: int
-    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ...) -> None: ...
+    life: int
+    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ...) -> None: ...
+
+class Relayed(_message.Message):
+    __slots__ = ("life", "tag")
+    LIFE_FIELD_NUMBER: _ClassVar[int]
+    TAG_FIELD_NUMBER: _ClassVar[int]
+    life: int
+    tag: bytes
+    def __init__(self, life: _Optional[int] = ..., tag: _Optional[bytes] = ...) -> None: ...
+
+class ReadAnswer(_message.Message):
+    __slots__ = ("number", "frontier")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    FRONTIER_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    frontier: int
+    def __init__(self, number: _Optional[int] = ..., frontier: _Optional[int] = ...) -> None: ...
 
 class Behind(_message.Message):
     __slots__ = ("floor",)

@@ -118,7 +118,8 @@ def test_a_member_that_never_started_can_leave(cluster: LocalCluster, option: st
     add = f"member add x --peer-urls=http://127.0.0.1:{1 + len(option)}{option} -w json"
     member = f"{json.loads(etcdctl(cluster, *add.split()))['member']['ID']:x}"
     listed = rows(etcdctl(cluster, "member", "list", "-w", "table"))
-    assert [row[1:3] + row[5:] for row in listed if row[0] == member] == [["unstarted", "", "true"]]
+    shown = ["unstarted", "", "true" if option else "false"]
+    assert [row[1:3] + row[5:] for row in listed if row[0] == member] == [shown]
     if option:
         told = etcdctl(cluster, "member", "promote", member, code=1)
         assert "can only promote a learner member which is in sync with leader" in told

@@ -135,17 +135,23 @@ async def test_a_member_more_has_no_vote_before_it_has_caught_up(
     request = pb.MemberAddRequest(peerURLs=[NEW], isLearner=is_learner)
     added = await server.call("/etcdserverpb.Cluster/MemberAdd", request)
     assert isinstance(added, pb.MemberAddResponse)
-    assert [member.isLearner for member in added.members] == [False, False, False, True]
+    assert [member.isLearner for member in added.members] == [False, False, False, is_learner]
     assert added.member == added.members[3]
     id_ = added.member.ID
     promote = "/etcdserverpb.Cluster/MemberPromote"
     for asked, text in ((1, "can only promote a learner member$"), (9, "member not found")):
         with pytest.raises(GrpcError, match=text):
             await server.call(promote, pb.MemberPromoteRequest(ID=asked))
-    with pytest.raises(GrpcError, match="which is in sync with leader"):
+    monkeypatch.setattr(cluster, "HEAR_SECONDS", 0.0)
+    text = "which is in sync with leader" if is_learner else "can only promote a learner member$"
+    with pytest.raises(GrpcError, match=text):
         await server.call(promote, pb.MemberPromoteRequest(ID=id_))
-    monkeypatch.setattr(MemoryBackend, "may_vote", lambda _self, _id: True)
-    await server.call(promote, pb.MemberPromoteRequest(ID=id_))
+    if is_learner:
+        monkeypatch.setattr(cluster, "HEAR_SECONDS", 1.0)
+        looks = iter([False, False])  # it has just caught up, and its word of that is on its way
+        monkeypatch.setattr(MemoryBackend, "may_vote", lambda _self, _id: next(looks, True))
+        promoted = await server.call(promote, pb.MemberPromoteRequest(ID=id_))
+        assert not any(member.isLearner for member in promoted.members)
     left = await server.call("/etcdserverpb.Cluster/MemberRemove", pb.MemberRemoveRequest(ID=id_))
     assert isinstance(left, pb.MemberRemoveResponse)
     assert len(left.members) == 3

@@ -228,8 +228,10 @@ class Growing:
             driver.log.close()
             member.shelf = staged
             self._renumber(member, staged)
-            driver.hellos.clear()
-            self._begin(member, self._open(member))
+            new = self._begin(member, self._open(member))
+            for hello in driver.hellos.values():
+                if (number := member.peer(hello.member_id)) is not None:
+                    new.greeted(number, hello)
         elif driver.succession.is_over:
             before = member.known
             self._renumber(member, member.shelf)

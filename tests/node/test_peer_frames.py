@@ -24,6 +24,7 @@ from racos.core.messages import (
     State,
     Vote,
 )
+from racos.node.peers.relay_messages import Declined, ReadAnswer, ReadAsk
 from racos.node.peers.whole import whole
 from racos.node.peers.wire import (
     FragmentReply,
@@ -56,7 +57,10 @@ PLAIN: list[NodeMessage] = [
     Noted(1 << 61),
     FragmentRequest(5, 31, 2, 0b101),
     Beat(-1, 22, 21),
-    Hello("n1", ("http://127.0.0.1:2379", "http://[::1]:1"), member_id=2**64 - 1),
+    Hello("n1", ("http://127.0.0.1:2379", "http://[::1]:1"), member_id=2**64 - 1, life=2**30),
+    Declined(bytes(16)),
+    ReadAsk(1 << 61),
+    ReadAnswer(1 << 61, 77),
 ]
 
 

@@ -194,9 +194,9 @@ async def test_a_node_shows_no_keys_of_a_state_that_is_not_proven_and_ends_who_w
     assert {type(each.error) for together in waiting for each in together.each} == {ServerStopped}
 
 
-def test_a_member_without_a_vote_refuses_them():
+def test_a_learner_refuses_them():
     cluster = Growing()
-    second = cluster.add(1)  # it waits for a third
+    second = cluster.add(1, wants_vote=False)
     cluster.run(1.0)
     written, read = Together(2), Together(2)
     cluster.driver(second).submit_all(puts(b"ab"), written)

@@ -10,6 +10,7 @@ import random
 import shutil
 import time
 from collections.abc import Callable
+from functools import partial
 
 import grpc
 
@@ -58,12 +59,13 @@ class Operator:
         while self._learners:
             wait_until(lambda: self._promote() is not False, "a promotion")
         voters = (len(cluster.names) - 1) // 2 * 2 + 1
-        wait_until(lambda: sum(map(cluster.is_ready, cluster.names)) >= voters, "all votes")
+        votes = partial(cluster.figure, metric="racos_votes")
+        wait_until(lambda: list(map(votes, cluster.names)).count(1) >= voters, "all votes")
+        wait_until(lambda: all(map(cluster.is_ready, cluster.names)), "all serve")
         self._write()
         for name in cluster.names:
             wait_until(lambda name=name: self._contents(name) == self._written, f"{name} has all")
-            if cluster.is_ready(name):
-                self._check_list(name)
+            self._check_list(name)
         assert_healthy(cluster)
 
     # -- steps -------------------------------------------------------------------------------------

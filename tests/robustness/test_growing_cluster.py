@@ -205,12 +205,40 @@ def test_members_that_know_an_earlier_code_are_let_in() -> None:
         assert_healthy(cluster)
 
 
-def test_a_member_without_a_vote_is_a_learner_to_prometheus(one: LocalCluster) -> None:
+def test_only_who_was_added_as_a_learner_is_one_to_prometheus(one: LocalCluster) -> None:
     add(one, 1, PATIENCE)
-    assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 1]
-    add(one, 1, PATIENCE)
+    name = one.add()
+    with channel(one.endpoint("n2")) as to:
+        stub = rpc_pb2_grpc.ClusterStub(to)
+        request = pb.MemberAddRequest(peerURLs=[one.peer_url(name)], isLearner=True)
+        id_ = stub.MemberAdd(request, timeout=PATIENCE).member.ID
+        one.start(name)
+        wait_until(lambda: "ready to serve" in one.log_path(name).read_text(), "the learner")
+        assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 0, 1]
+        assert [one.figure(name, "racos_votes") for name in one.names] == [1, 0, 0]
+        stub.MemberPromote(pb.MemberPromoteRequest(ID=id_), timeout=PATIENCE)
     one.wait_ready(PATIENCE)
     assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 0, 0]
+
+
+async def test_each_new_member_serves_before_the_next_one_comes(one: LocalCluster) -> None:
+    """As kubeadm and operators add them. Clients stay at the second one throughout."""
+    operations: list[Operation] = []
+    await asyncio.to_thread(add, one, 1, PATIENCE)
+    async with Load({n: one.endpoint(n) for n in one.names}, operations=operations) as load:
+        await load.more_puts(100, ("n1", "n2"), PATIENCE)
+        for _ in range(2):
+            await asyncio.to_thread(add, one, 1, PATIENCE)
+            await load.more_puts(30, ("n1", "n2"), PATIENCE)
+    assert_all_acknowledged(operations)
+    assert one.figure("n4", "racos_votes") == 0
+    async with Load({"n4": one.endpoint("n4")}, operations=operations) as load:
+        for name in ("n1", "n2", "n3"):  # one of them is its deputy
+            one.kill(name)
+            await load.more_puts(50, ("n4",), PATIENCE)
+            one.start(name)
+            await asyncio.to_thread(one.wait_ready, PATIENCE)
+    await assert_sound(one, operations)
 
 
 def test_the_first_role_can_be_made_while_a_place_is_free() -> None:

@@ -16,6 +16,7 @@ from racos.core.messages import Ask, Beat, Buffer
 from racos.core.peers import ANSWER_SECONDS_MAX
 from racos.core.quorum import bits
 from racos.node.peers import wire
+from racos.node.peers.relay_messages import ReadAsk, Relayed
 
 if TYPE_CHECKING:
     from racos.node.driver import Driver
@@ -49,6 +50,7 @@ class Guests:
         "_part_at",
         "known",
         "linked",
+        "waiting",
     )
 
     def __init__(
@@ -61,6 +63,7 @@ class Guests:
         self._beat_at = self._asked_at = self._part_at = clock()
         self.known: dict[int, Guest] = {}
         self.linked = 0  # bit set of all peers to which there is a connection
+        self.waiting: dict[int, int] = {}  # members without a vote, for the history from there on
 
     # -- who is one --------------------------------------------------------------------------------
 
@@ -144,6 +147,9 @@ class Guests:
             self._install(peer, message)
         elif isinstance(message, wire.Hello):
             driver.hellos[peer] = message
+        elif isinstance(message, Relayed | ReadAsk):
+            if guest.generation == self._number and driver.votes:
+                driver.deputy.on_message(peer, message, self._clock())
         elif isinstance(message, wire.FragmentRequest):
             driver.values.serve(peer, message)
         elif isinstance(message, wire.FragmentReply):
@@ -156,6 +162,7 @@ class Guests:
     def _serve(self, peer: int, guest: Guest, position: int) -> None:
         """History, as far as its generation goes."""
         catalog, end, tell = self._driver.catalog, self._driver.frontier, self._driver.tell
+        self.waiting.pop(peer, None)
         if guest.generation != self._number:
             known = self._generations.known
             if guest.generation >= len(known) or not position:
@@ -170,6 +177,16 @@ class Guests:
             batches = tuple([each for each in chunk.batches if each[0] < end])
             if position < min(chunk.end, end):
                 tell(peer, Chunk(position, min(chunk.end, end), batches, end))
+        elif guest.generation == self._number:
+            self.waiting[peer] = position
+
+    def tell_waiting(self) -> None:
+        """Those who have asked for history before there was any."""
+        for peer, position in list(self.waiting.items()):
+            if peer not in self.known:
+                del self.waiting[peer]
+            elif position < self._driver.frontier:
+                self._serve(peer, self.known[peer], position)
 
     def _install(self, peer: int, chunk: Chunk) -> None:
         """What was decided in the generation of this replica, from one that is ahead of it."""

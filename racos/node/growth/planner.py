@@ -14,12 +14,11 @@ from typing import TYPE_CHECKING, Final
 
 from racos.core.generations import Regroup
 from racos.core.settings import Settings
-from racos.mvcc.command import Result
 from racos.mvcc.members.commands import MembersSettled
 from racos.mvcc.members.regrouping import changes_voters
 from racos.mvcc.members.table import Members
 from racos.node.requests import batch_codec
-from racos.node.requests.batcher import Proposal
+from racos.node.requests.batcher import Proposal, Unheard
 
 if TYPE_CHECKING:
     from racos.node.driver import Driver
@@ -76,7 +75,7 @@ class Planner:
             return
         self._proposed_at[members.recoding] = now
         if members.recoding:
-            driver.submit(MembersSettled(members.recoding), _Unheard())
+            driver.submit(MembersSettled(members.recoding), Unheard())  # or else again later
             return
         change = Regroup(driver.generation, tuple(sorted(ready.items())), tuple(sorted(informed)))
         driver.batcher.put_back(Proposal(batch_codec.prepare_change(change), (), inf))
@@ -117,21 +116,3 @@ class Planner:
             if hello.grows and hello.directory:
                 found[occupant.id] = hello.directory
         return found
-
-
-class _Unheard:
-    """Nobody waits for the outcome: what is still wanted is proposed again."""
-
-    __slots__ = ("_finished",)
-
-    def __init__(self) -> None:
-        self._finished = False
-
-    def done(self) -> bool:
-        return self._finished
-
-    def set_result(self, _result: Result, /) -> None:
-        self._finished = True
-
-    def set_exception(self, _error: Exception, /) -> None:
-        self._finished = True

@@ -32,7 +32,9 @@ def take_over(new: Driver, old: Driver, peers: Mapping[int, int]) -> None:
         ):
             new.guests.expect(now)
             new.replica.peer_down(now)  # nobody waits for it before it has come as far
-    if new.votes:
+    if old.relay is not None:
+        old.relay.take_back()
+    if new.relay is None or new.relay.serves:
         new.batcher.inherit(old.batcher)
     else:
         old.batcher.fail_all(NotForLearner())

@@ -56,7 +56,7 @@ class EtcdCollector(Collector):
             ),
             "server_is_learner": (
                 "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-                not node.driver.votes,
+                node.is_learner(node.identity.lane),
             ),
             "server_proposals_committed_total": (
                 "The total number of consensus proposals committed.",

@@ -39,6 +39,14 @@ from racos.core.quorum import bits
 from racos.node.peers import pay_parts, shorthand
 from racos.node.peers.fragment_messages import FragmentReply as FragmentReply
 from racos.node.peers.fragment_messages import FragmentRequest as FragmentRequest
+from racos.node.peers.relay_messages import (
+    TAG_BYTES,
+    Declined,
+    ReadAnswer,
+    ReadAsk,
+    Relayed,
+    Relaying,
+)
 from racos.node.peers.shorthand import KINDS
 from racos.node.peers.whole import WholePay
 from racos.pb import peer_pb2 as pb
@@ -65,6 +73,7 @@ class Hello(NamedTuple):
     gathers: bool = False  # it reads large values as soon as they are written: see whole.py
     short_kinds: int = KINDS  # of statements that it reads; 0 where there were only three
     member_id: int = 0  # whose directory that is
+    life: int = 0  # what a `Relayed` has to name; 0 where none is taken
 
 
 class Behind(NamedTuple):
@@ -134,7 +143,15 @@ class HashReply(NamedTuple):
 Remark: TypeAlias = Hello | Sample | Absence | Bridged | HashRequest
 
 NodeMessage: TypeAlias = (
-    Message | Chunk | FragmentRequest | FragmentReply | Behind | StateRequest | StateChunk | Remark
+    Message
+    | Chunk
+    | FragmentRequest
+    | FragmentReply
+    | Behind
+    | StateRequest
+    | StateChunk
+    | Remark
+    | Relaying
 )
 
 
@@ -269,7 +286,26 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.gathers = hello.gathers
     frame.hello.short_kinds = hello.short_kinds
     frame.hello.member_id = hello.member_id
+    frame.hello.life = hello.life
     frame.hello.SetInParent()
+
+
+def _add_relayed(frame: pb.Frame, relayed: Relayed, blobs: list[Buffer]) -> None:
+    assert not blobs
+    frame.relayed.life, frame.relayed.tag = relayed.life, relayed.tag
+    blobs.append(relayed.descriptor)
+
+
+def _add_declined(frame: pb.Frame, declined: Declined, _blobs: list[Buffer]) -> None:
+    frame.declined.append(declined.tag)
+
+
+def _add_read_ask(frame: pb.Frame, ask: ReadAsk, _blobs: list[Buffer]) -> None:
+    frame.read_asks.append(ask.number)
+
+
+def _add_read_answer(frame: pb.Frame, answer: ReadAnswer, _blobs: list[Buffer]) -> None:
+    frame.read_answers.add(number=answer.number, frontier=answer.frontier)
 
 
 def _add_behind(frame: pb.Frame, behind: Behind, _blobs: list[Buffer]) -> None:
@@ -336,6 +372,10 @@ _ADD: dict[type, Callable[[pb.Frame, Any, list[Buffer]], None]] = {
     FragmentRequest: _add_fragment_request,
     FragmentReply: _add_fragment_reply,
     Hello: _add_hello,
+    Relayed: _add_relayed,
+    Declined: _add_declined,
+    ReadAsk: _add_read_ask,
+    ReadAnswer: _add_read_answer,
     Behind: _add_behind,
     StateRequest: _add_state_request,
     StateChunk: _add_state_chunk,
@@ -511,8 +551,28 @@ def _vow_replies(replies: Sequence[pb.VowReply], _blobs: _Blobs, _total: int) ->
 def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     name, urls = hello.name, tuple(hello.client_urls)
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
-    rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id
+    rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     return [Hello(name, urls, hello.listens, *knows, *rest)]
+
+
+def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:
+    if len(relayed.tag) != TAG_BYTES:
+        raise WireError(f"a tag of {len(relayed.tag)} bytes")
+    return [Relayed(relayed.life, relayed.tag, bytes(next(blobs)))]
+
+
+def _declined(tags: Sequence[bytes], _blobs: _Blobs, _total: int) -> list[Declined]:
+    return [Declined(tag) for tag in tags]
+
+
+def _read_asks(numbers: Sequence[int], _blobs: _Blobs, _total: int) -> list[ReadAsk]:
+    return [ReadAsk(number) for number in numbers]
+
+
+def _read_answers(
+    answers: Sequence[pb.ReadAnswer], _blobs: _Blobs, _total: int
+) -> list[ReadAnswer]:
+    return [ReadAnswer(answer.number, answer.frontier) for answer in answers]
 
 
 def _samples(samples: Sequence[pb.Sample], _blobs: _Blobs, _total: int) -> list[Sample]:
@@ -561,6 +621,7 @@ def _state_chunk(chunk: pb.StateChunk, _blobs: _Blobs, _total: int) -> list[Stat
 
 # In the order in which a frame's messages are taken up: first those that have blobs.
 _READERS: dict[str, Callable[[Any, _Blobs, int], Sequence[NodeMessage]]] = {
+    "relayed": _relayed,
     "pays": _pays,
     "chunk": _chunk,
     "fragment_replies": _fragment_replies,
@@ -584,6 +645,9 @@ _READERS: dict[str, Callable[[Any, _Blobs, int], Sequence[NodeMessage]]] = {
     "vow_requests": _vow_requests,
     "vow_replies": _vow_replies,
     "hello": _hello,
+    "declined": _declined,
+    "read_asks": _read_asks,
+    "read_answers": _read_answers,
     "samples": _samples,
     "absences": _absences,
     "bridged": _bridged,

@@ -324,6 +324,14 @@ def prepare_change(change: Change | Regroup) -> Prepared:
     return Prepared((), Payload(config_changes.encode(change)), (), plain=False)
 
 
+def tagged(prepared: Prepared, tag: bytes) -> Prepared:
+    """Another member's batch, which ends with `tag`. Its commands are not kept: it is proposed
+    whole or not at all, and in no later generation."""
+    descriptor = prepared.payload.descriptor + pb.Batch(tag=tag).SerializeToString()
+    payload = Payload(descriptor, prepared.payload.coded, prepared.payload.fragments)
+    return Prepared((), payload, (), plain=False)
+
+
 class Unpacked(NamedTuple):
     """What a decided batch holds: commands for the store, plain puts that follow each other as one,
     or a change of the configuration."""

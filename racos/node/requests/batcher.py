@@ -54,6 +54,24 @@ class Replies(Reply, Protocol):
         """One for each put."""
 
 
+class Unheard:
+    """Nobody here waits for the outcome."""
+
+    __slots__ = ("_finished",)
+
+    def __init__(self) -> None:
+        self._finished = False
+
+    def done(self) -> bool:
+        return self._finished
+
+    def set_result(self, _result: Result, /) -> None:
+        self._finished = True
+
+    def set_exception(self, _error: Exception, /) -> None:
+        self._finished = True
+
+
 class Limits(NamedTuple):
     """Bounds of the write path."""
 
@@ -108,8 +126,8 @@ class Proposal(NamedTuple):
 class Batcher:
     __slots__ = (
         "_encoder",
-        "_is_behind",
         "commands",
+        "is_behind",
         "limits",
         "pacing",
         "ready",
@@ -125,7 +143,7 @@ class Batcher:
         self.pacing = Pacing(limits.patience)
         self.throttle = Throttle(limits.in_flight, limits.batch_bytes)
         self._encoder = encoder
-        self._is_behind = False
+        self.is_behind = False
         self.waiting: deque[Pending] = deque()
         self.ready: deque[Proposal] = deque()  # batches whose slot became null: first in line
 
@@ -135,11 +153,11 @@ class Batcher:
     @property
     def has_work(self) -> bool:
         """Whether `next` may have something to propose."""
-        return bool(self.waiting or self.ready) and not self._is_behind
+        return bool(self.waiting or self.ready) and not self.is_behind
 
     def follow(self, rounds: int) -> None:
         """Another member has applied so many rounds more than this one."""
-        self._is_behind = rounds > (NEAR_ROUNDS if self._is_behind else BEHIND_ROUNDS)
+        self.is_behind = rounds > (NEAR_ROUNDS if self.is_behind else BEHIND_ROUNDS)
 
     def add(self, command: Command, reply: Reply, now: float) -> None:
         """Queue a command; a full queue is refused at once. Renewals, which `Leases` bounds, pass
@@ -193,7 +211,7 @@ class Batcher:
     def put_back(self, proposal: Proposal) -> None:
         """A batch whose slot became null is proposed again, before anything newer, but for what
         nobody waits for any more; so is a change of the configuration, of which there is one at
-        most."""
+        most, and what a member without a vote has sent (`racos.node.growth.deputy`)."""
         self.ready.append(proposal)
 
     def due(self, now: float, open_round: int) -> float:
@@ -251,6 +269,8 @@ class Batcher:
         replies = proposal.replies
         if not any(reply.done() for reply in replies):
             return proposal
+        if not proposal.prepared.commands:
+            return None  # another member's
         pairs = zip(proposal.prepared.commands, replies, strict=True)
         wanted = [(command, reply) for command, reply in pairs if not reply.done()]
         if not wanted:

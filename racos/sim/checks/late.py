@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from racos.core.messages import PayRecord
 from racos.node.requests import batch_codec as batches
+from racos.pb import batch_pb2 as pb
 from racos.sim.history import Call, Names, Outcome
 from racos.sim.violation import Violation
 
@@ -16,7 +17,7 @@ class Late:
     flight by then; and what is in flight is settled as soon as a quorum can do so (P-14).
 
     Not verified: compactions, changes of users, renewals and expiries, which have no name and may
-    be repeated.
+    be repeated; and batches of a member without a vote, which are in flight once it has sent them.
     """
 
     def __init__(self, calls: Sequence[Call], heads: dict[bytes, int]) -> None:
@@ -34,6 +35,8 @@ class Late:
                 self._check(lane, record)
 
     def _check(self, lane: int, record: PayRecord) -> None:
+        if pb.Batch.FromString(record.payload.descriptor).tag:
+            return
         for command in batches.decode(record.payload.descriptor, record.round, lane):
             number = self._names.of(command)
             if number is not None and self._calls[number].outcome is not Outcome.OPEN:
