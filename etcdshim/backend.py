@@ -201,6 +201,9 @@ class Backend(Protocol):
     def may_leave(self, id_: int) -> bool:
         """Whether enough others answer to go on without that member."""
 
+    def has_successor(self, id_: int) -> bool:
+        """Whether that member has the only vote, and one that has caught up waits for it."""
+
     def new_member_id(self, peer_urls: Iterable[str]) -> int:
         """For a member that is added now; no other has it."""
 

@@ -229,6 +229,9 @@ class MemoryBackend:
     def may_leave(self, id_: int) -> bool:
         return id_ != self.member_id
 
+    def has_successor(self, _id: int) -> bool:
+        return False
+
     def new_member_id(self, _peer_urls: Iterable[str]) -> int:
         return secrets.randbelow(2**64 - 1) + 1
 

@@ -123,6 +123,7 @@ class NodeBackend:
         self.has_fixed_members = node.has_fixed_members
         self.without_members: Callable[[int], Sequence[str]] = node.without_members
         self.may_leave: Callable[[int], bool] = node.may_leave
+        self.has_successor: Callable[[int], bool] = node.has_successor
         self.without_growth: Callable[[int], Sequence[str]] = node.without_growth
         self.may_vote: Callable[[int], bool] = node.may_vote
         self.is_under_way: Callable[[], bool] = node.is_under_way
@@ -475,7 +476,7 @@ async def _readable(node: Node) -> None:
         async with asyncio.timeout(READY_SECONDS):
             await node.barrier()
     except NotForLearner:
-        if not node.driver.proof.proven:
+        if not node.has_state:
             raise
 
 

@@ -82,7 +82,7 @@ class ClusterService:
     ) -> pb.MemberRemoveResponse:
         check_call(call, self._backend)
         await self._access.demand(call, Guard.check_root)
-        if not await self._until(lambda: self._backend.may_leave(request.ID), HEAR_SECONDS):
+        if not await self._until(lambda: self._is_dispensable(request.ID), HEAR_SECONDS):
             raise self._why_needed(request.ID).error()
         try:
             await self._remove(request.ID, call)
@@ -131,9 +131,12 @@ class ClusterService:
         if self._backend.without_growth(id_):
             await self._change(MemberRemove(id_), call)
         else:
-            await self._change(MemberLeave(id_), call)
+            await self._change(MemberLeave(id_, self._backend.has_successor(id_)), call)
             if not await self._until(lambda: not self._is_member(id_)):
                 raise still_leaving(id_)
+
+    def _is_dispensable(self, id_: int) -> bool:
+        return self._backend.may_leave(id_) or self._backend.has_successor(id_)
 
     def _why_needed(self, id_: int) -> Refusal:
         """As etcd tells them apart: the others have never started, or they are down."""

@@ -118,8 +118,7 @@ class Driver:
         self._applied = world.applied
         self.votes = self.me < self.quorum.total
         if not self.votes:  # before the parts are given these calls
-            for name in ("submit", "submit_all", "read", "read_all"):
-                setattr(self, name, partial(self._if_served, getattr(self, name)))
+            self._guard_calls()
         parts = assemble(settings, codec, world, options, self._calls())
         self._outbound = parts.outbound
         self._encoder = parts.encoder
@@ -161,6 +160,11 @@ class Driver:
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
         self._members = self.store.members.members
         self.is_removed = self._member_id in self._members.removed
+
+    def _guard_calls(self) -> None:
+        """Here, and not in each of them, so that they cost a voter nothing."""
+        for name in ("submit", "submit_all", "read", "read_all"):
+            setattr(self, name, partial(self._if_served, getattr(self, name)))
 
     def _calls(self) -> Calls:
         return Calls(

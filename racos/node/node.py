@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from racos.core.engine import LANES
+from racos.core.generations import NOWHERE
 from racos.core.messages import Buffer
 from racos.core.quorum import Quorum, bits
 from racos.core.replica import Settings
@@ -377,6 +378,11 @@ class Node:
         if not self.driver.proof.proven:
             self._check_readable()
         return self.driver.store.present(keys)
+
+    @property
+    def has_state(self) -> bool:
+        """Whether it has the cluster's: beside a single voter, an empty one is proven, too."""
+        return self.driver.proof.proven and self.driver.generation != NOWHERE
 
     def _check_readable(self) -> None:
         if not self.driver.proof.is_readable(self._loop.time()):
@@ -814,6 +820,18 @@ class Node:
         if None in table.positions and len(stay) % 2 and not self.without_growth(id_):
             return len(others) > len(stay) // 2  # there will be fewer voters
         return len(others) >= self.driver.quorum.answers
+
+    def has_successor(self, id_: int) -> bool:
+        """Whether that member has the only vote, and one that has caught up waits for it."""
+        driver = self.driver
+        table = driver.store.members.members
+        ready = {self.member_id, *driver.planner.ready()}
+        knowing = {self.member_id, *[h.member_id for h in driver.hellos.values() if h.life]}
+        return (
+            [each and each.id for each in table.positions] == [id_]
+            and any(each.wants_vote and each.occupant.id in ready for each in table.followers)
+            and all(each is None or each.id in knowing for each in table.everyone)
+        )
 
     def may_vote(self, id_: int) -> bool:
         """Whether a member without a vote has caught up."""

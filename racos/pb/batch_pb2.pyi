@@ -414,10 +414,12 @@ class MemberPromote(_message.Message):
     def __init__(self, id: _Optional[int] = ...) -> None: ...
 
 class MemberLeave(_message.Message):
-    __slots__ = ("id",)
+    __slots__ = ("id", "hands_over")
     ID_FIELD_NUMBER: _ClassVar[int]
+    HANDS_OVER_FIELD_NUMBER: _ClassVar[int]
     id: int
-    def __init__(self, id: _Optional[int] = ...) -> None: ...
+    hands_over: bool
+    def __init__(self, id: _Optional[int] = ..., hands_over: _Optional[bool] = ...) -> None: ...
 
 class MembersSettled(_message.Message):
     __slots__ = ("since",)

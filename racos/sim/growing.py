@@ -258,6 +258,8 @@ class GrowingWorld(World):
             leaving = self._wishes.choice(voters)
             if self._may_leave(leaving):
                 self._ask(None, MemberLeave(leaving))
+        elif len(members.positions) == 1 and any(each.wants_vote for each in members.followers):
+            self._ask(None, MemberLeave(voters[0], hands_over=True))
 
     def _may_leave(self, id_: int) -> bool:
         """As the API asks: enough others answer."""
@@ -276,7 +278,9 @@ class GrowingWorld(World):
         if not ready:
             self.events.after(_LOOK_SECONDS, self._ask_again, joining, command)
             return
-        if isinstance(command, MemberLeave) and not self._may_leave(command.id):
+        if isinstance(command, MemberLeave) and not (
+            command.hands_over or self._may_leave(command.id)
+        ):
             self._asked = None  # somebody else has gone since
             return
         machine = self._wishes.choice(ready)

@@ -5,7 +5,8 @@ import pytest
 from racos.errors import NotForLearner, RequestTimedOut
 from racos.mvcc.command import DeleteRange, LeaseGrant, LeaseRevoke, Put, Range, Txn
 from racos.mvcc.errors import LeaseNotFound
-from racos.mvcc.members.commands import MemberPromote
+from racos.mvcc.members.commands import MemberLeave, MemberPromote
+from racos.mvcc.members.errors import TooFewMembers
 from racos.node.peers import wire
 from racos.node.peers.relay_messages import TAG_BYTES, Relayed
 from racos.pb import batch_pb2 as pb
@@ -215,3 +216,30 @@ def test_a_batch_that_makes_no_sense_is_not_proposed(descriptor):
     with pytest.raises(wire.WireError):
         driver.on_frame(1, *frame)
     assert cluster.do(1, Put(b"a", b"")).revision == 2
+
+
+def test_the_only_vote_is_handed_over_with_all_values():
+    cluster, spare = with_one_more(1)
+    cluster.do(1, Put(b"a", b"x" * 5000))
+    with pytest.raises(TooFewMembers):  # as in the logs of earlier versions
+        cluster.do(spare, MemberLeave(1))
+    cluster.do(spare, MemberLeave(1, hands_over=True))
+    assert cluster.run(5.0, agreed(cluster, spare)), cluster.describe()
+    cluster.crash(spare)
+    cluster.start(spare)
+    assert cluster.do(spare, Put(b"b", b"")).revision == 3
+    assert cluster.value(spare, b"a") == b"x" * 5000
+
+
+def test_the_only_vote_stays_while_nobody_can_take_it():
+    cluster, spare = with_one_more(1, wants_vote=False)
+    with pytest.raises(TooFewMembers):
+        cluster.do(1, MemberLeave(1, hands_over=True))
+    cluster.crash(spare)
+    cluster.do(1, MemberPromote(spare))
+    cluster.do(1, MemberLeave(1, hands_over=True))
+    cluster.run(2.0)
+    assert cluster.do(1, Put(b"a", b"")).revision == 2
+    cluster.start(spare)
+    assert cluster.run(5.0, agreed(cluster, spare)), cluster.describe()
+    assert version(cluster, b"a", spare) == 1

@@ -241,6 +241,24 @@ async def test_each_new_member_serves_before_the_next_one_comes(one: LocalCluste
     await assert_sound(one, operations)
 
 
+async def test_a_single_member_is_replaced_while_it_serves(one: LocalCluster) -> None:
+    """As an operator rolls a cluster of one: the new member first, then away with the old one."""
+    operations: list[Operation] = []
+    for old, new in (("n1", "n2"), ("n2", "n3")):
+        await asyncio.to_thread(add, one, 1, PATIENCE)
+        log = one.log_path(new).read_text()
+        assert "ready to serve" not in log.partition("state.taken")[0]
+        async with Load({new: one.endpoint(new)}, mix=_CODED, operations=operations) as load:
+            await load.more_puts(50, (new,), PATIENCE)
+            await asyncio.to_thread(remove, one, old, PATIENCE)
+            await load.more_puts(30, (new,), PATIENCE)
+    assert_all_acknowledged(operations)
+    one.kill("n3")
+    one.start("n3")
+    await asyncio.to_thread(one.wait_ready, PATIENCE)
+    await assert_sound(one, operations)
+
+
 def test_the_first_role_can_be_made_while_a_place_is_free() -> None:
     with LocalCluster(3) as cluster:
         remove(cluster, "n3", PATIENCE)

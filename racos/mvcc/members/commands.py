@@ -65,6 +65,9 @@ class MemberLeave(NamedTuple):
     that it holds."""
 
     id: int
+    # It may be the last with a vote, if another waits for one. Earlier versions refuse that, and
+    # their logs have to come to the same when they are replayed.
+    hands_over: bool = False
 
 
 class MembersSettled(NamedTuple):

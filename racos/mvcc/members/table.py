@@ -142,7 +142,7 @@ def _among_followers(members: Members, command: MemberCommand) -> Members | None
         if isinstance(command, MemberLeave) or (
             isinstance(command, MemberRemove) and members.recoding
         ):
-            return _leaving(members, command.id)
+            return _leaving(members, command)
         return None
     follower = followers[place]
     if isinstance(command, MemberPromote):
@@ -167,7 +167,8 @@ def _settled(members: Members) -> Members:
     )
 
 
-def _leaving(members: Members, id_: int) -> Members:
+def _leaving(members: Members, command: MemberLeave | MemberRemove) -> Members:
+    id_ = command.id
     place = _place(members.positions, id_)
     if not members.recoding and None not in members.positions and len(members.positions) > 1:
         removed = (*members.removed, id_)[-REMOVED_MAX:]
@@ -177,7 +178,9 @@ def _leaving(members: Members, id_: int) -> Members:
             positions=positions, removed=removed, leaving=_without(members.leaving, id_)
         )
     leaving = tuple(dict.fromkeys((*members.leaving, id_)))
-    _check_stay(members.positions, leaving)
+    hands_over = isinstance(command, MemberLeave) and command.hands_over
+    if not (hands_over and any(each.wants_vote for each in members.followers)):
+        _check_stay(members.positions, leaving)
     return members._replace(leaving=leaving)
 
 

@@ -38,7 +38,7 @@ def encode_member(target: pb.Command, command: MemberCommand) -> None:
         target.member_promote.id = command.id
     elif isinstance(command, MemberLeave):
         target.member_leave.SetInParent()
-        target.member_leave.id = command.id
+        target.member_leave.id, target.member_leave.hands_over = command
     elif isinstance(command, MembersSettled):
         target.members_settled.SetInParent()
         target.members_settled.since = command.since
@@ -64,7 +64,7 @@ def decode_member(command: pb.Command, kind: str | None) -> MemberCommand | None
         case "member_promote":
             return MemberPromote(command.member_promote.id)
         case "member_leave":
-            return MemberLeave(command.member_leave.id)
+            return MemberLeave(command.member_leave.id, command.member_leave.hands_over)
         case "members_settled":
             return MembersSettled(command.members_settled.since)
         case "member_update":
