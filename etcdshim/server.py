@@ -465,6 +465,8 @@ async def _tell_ready(node: Node, stop: asyncio.Event) -> None:
                 async with asyncio.timeout(RETRY_SECONDS):
                     await stop.wait()
         else:
+            if not node.driver.votes:
+                log.warning("member.no_vote it holds no copy to count on: see docs/members.md")
             tell(logging.INFO, "ready to serve client requests")
             notify("READY=1", "STATUS=ready to serve client requests")
             return

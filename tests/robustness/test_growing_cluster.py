@@ -232,6 +232,7 @@ async def test_each_new_member_serves_before_the_next_one_comes(one: LocalCluste
             await load.more_puts(30, ("n1", "n2"), PATIENCE)
     assert_all_acknowledged(operations)
     assert one.figure("n4", "racos_votes") == 0
+    assert "no copy to count on" in one.log_path("n4").read_text()
     async with Load({"n4": one.endpoint("n4")}, operations=operations) as load:
         for name in ("n1", "n2", "n3"):  # one of them is its deputy
             one.kill(name)
