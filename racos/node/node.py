@@ -829,7 +829,9 @@ class Node:
         knowing = {self.member_id, *[h.member_id for h in driver.hellos.values() if h.life]}
         return (
             [each and each.id for each in table.positions] == [id_]
-            and any(each.wants_vote and each.occupant.id in ready for each in table.followers)
+            and any(each.wants_vote for each in table.followers)
+            # One that is behind may not know the successor, and would be left with nobody.
+            and all(each.occupant.id in ready for each in table.followers)
             and all(each is None or each.id in knowing for each in table.everyone)
         )
 

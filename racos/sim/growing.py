@@ -341,9 +341,8 @@ class GrowingWorld(World):
                 if self._is_lonely(machine):
                     self._say(f"n{machine.lane} begins on an empty disk, and is told who is there")
                     machine.kill(power=False, why="knows nobody")
-                    machine.join(
-                        machine.member_id, self._wishes.choice(self._acquaintances(machine))
-                    )
+                    told = max(self._acquaintances(machine), key=lambda each: each.known.changes)
+                    machine.join(machine.member_id, told)
                     machine.start()
             self._run_until(self.events.now + 0.1)
         voters = [each.id for each in self.newest().positions if each is not None]
@@ -360,17 +359,19 @@ class GrowingWorld(World):
         ]
 
     def _is_lonely(self, machine: GrowingMachine) -> bool:
-        """Whether all have left of whom it knows. Its operator has to begin anew with it then
-        (docs/members.md)."""
+        """Whether all voters have left of whom it knows, and nobody whom it knows can tell it of
+        others. Its operator has to begin anew with it then (docs/members.md)."""
         others = self._acquaintances(machine)
-        known = {each.id for each in machine.known.everyone if each} - {machine.member_id}
-        return (
-            machine.driver is not None
-            # A state is not given up because those who are left are down.
-            and (machine.is_new or (bool(known) and known <= set(self.newest().removed)))
-            and bool(others)
-            and all(machine.peer(other.member_id) is None for other in others)
-        )
+        known = [other for other in others if machine.peer(other.member_id) is not None]
+        voters = {each.id for each in machine.known.positions if each}
+        if machine.driver is None or not others:
+            return False
+        # A state is not given up because those who are left are down.
+        if voters <= set(self.newest().removed):
+            return all(other.known.changes <= machine.known.changes for other in known)
+        everyone = {each.id for each in machine.known.everyone if each} - {machine.member_id}
+        are_gone = bool(everyone) and everyone <= set(self.newest().removed)
+        return (machine.is_new or are_gone) and not known
 
     def _is_stable(self) -> bool:
         if self._asked is not None:

@@ -139,6 +139,7 @@ class Operator:
         cluster = self._cluster
         name = self._draw.choice(cluster.names)
         others = [each for each in self._running() if each != name and cluster.is_ready(each)]
+        others = [each for each in others if cluster.figure(each, "racos_votes")]
         if name in self._away or not others:
             return None
         voters = cluster.figure(others[0], "racos_voters")
