@@ -51,6 +51,7 @@ _REFUSALS = frozenset(
     }
 )
 _OF_A_MEMBER = ("etcdserver: ", "grpc: received message larger than max")
+_DRAIN_SECONDS = 0.01
 _COMPLAINT_SECONDS = 0.1
 _BEFORE_REASON = re.compile(r".*last error: \w+: (ipv[46]:\S+: )?", re.DOTALL)
 _STATUS = re.compile(r"rpc error: code = (?P<code>\w+) desc = (?P<text>.*)", re.DOTALL)
@@ -154,6 +155,9 @@ class Connection:
     async def close(self) -> None:
         for member in self._members:
             await member.close()
+        # gRPC ends cancelled calls a moment later, in a thread, and cannot be asked whether it has.
+        # If this loop is closed by then, the next one in the process logs a traceback.
+        await asyncio.sleep(_DRAIN_SECONDS)
 
     async def call(self, method: str, request: Message, seconds: float) -> Any:
         loop = asyncio.get_running_loop()

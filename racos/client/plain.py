@@ -9,7 +9,7 @@ import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator, Sequence
 from concurrent.futures import CancelledError
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import datetime
 from types import TracebackType
 from typing import Any, Self, TypeVar
@@ -101,6 +101,7 @@ class Client:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
         self._starting = threading.Lock()  # no work begins on a loop that is being stopped
+        self._sources: set[AsyncGenerator[Any]] = set()  # that are being gone through
 
     def __enter__(self) -> Self:
         self._loop = asyncio.new_event_loop()
@@ -129,7 +130,7 @@ class Client:
         with self._starting:
             loop, self._loop = self._loop, None
         try:
-            asyncio.run_coroutine_threadsafe(_end(last), loop).result()
+            asyncio.run_coroutine_threadsafe(_end(list(self._sources), last), loop).result()
         finally:
             loop.call_soon_threadsafe(loop.stop)
             self._thread.join()
@@ -265,20 +266,27 @@ class Client:
         async def following() -> T | None:
             return await anext(source, None)
 
+        self._sources.add(source)
         try:
             while (found := self.run(following())) is not None:
                 yield found
         finally:
+            self._sources.discard(source)
             if self._loop is not None:  # else the client has ended it
                 self.run(source.aclose())
 
 
-async def _end(last: Coroutine[Any, Any, None] | None) -> None:
+async def _end(
+    sources: Sequence[AsyncGenerator[Any]], last: Coroutine[Any, Any, None] | None
+) -> None:
     """Other threads may still wait for work of theirs, which must end before the loop does."""
     if others := asyncio.all_tasks() - {asyncio.current_task()}:
         for task in others:
             task.cancel()
         await asyncio.wait(others, timeout=_END_SECONDS)
+    for source in sources:  # the loop would close the generators inside them at the same time
+        with suppress(RuntimeError):  # one whose task did not end in time
+            await source.aclose()
     if last is not None:
         await last
     await asyncio.get_running_loop().shutdown_asyncgens()

@@ -6,6 +6,7 @@ import asyncio
 import socket
 import threading
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 
 import pytest
 
@@ -310,6 +311,26 @@ def test_the_plain_client_does_the_same(address: str) -> None:
     assert "racos-client" not in {thread.name for thread in threading.enumerate()}
 
 
+def test_what_is_not_read_to_its_end_is_closed_from_the_outside_in(address: str) -> None:
+    """A watch is several generators inside each other; the loop would close them all at once."""
+    closed = []
+
+    async def nested(depth: int):
+        try:
+            if depth:
+                async with aclosing(nested(depth - 1)) as inner:
+                    yield await anext(inner)
+            yield depth
+        finally:
+            await asyncio.sleep(0.01 * (3 - depth))
+            closed.append(depth)
+
+    with plain.Client(address) as client:
+        left_open = client.iterate(nested(2))
+        next(left_open)
+    assert closed == [0, 1, 2]
+
+
 def test_threads_that_wait_end_with_the_plain_client(caplog) -> None:
     ended, (port,) = [], free_ports(1)
 
@@ -324,4 +345,6 @@ def test_threads_that_wait_end_with_the_plain_client(caplog) -> None:
         thread.join(0.5)
     thread.join(PATIENCE)
     assert ended
-    assert not [record for record in caplog.records if record.name == "asyncio"]
+    said = [record.getMessage() for record in caplog.records if record.name == "asyncio"]
+    # gRPC hands this loop what it has left of the loops of earlier tests.
+    assert [each for each in said if "PollerCompletionQueue" not in each] == []
