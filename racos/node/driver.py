@@ -561,10 +561,12 @@ class Driver:
 
     def listen(self, on: bool) -> None:
         """Whether somebody here wants to hear of changes at once."""
-        if self.relay is not None:
-            self.relay.listens = on
         if self._hello is not None and self._hello.listens != on:
             self._greet(self._hello._replace(listens=on))
+
+    @property
+    def listens(self) -> bool:
+        return self._hello is not None and self._hello.listens
 
     def _greet(self, hello: wire.Hello) -> None:
         """What the others should know of this member has changed."""

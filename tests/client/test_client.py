@@ -345,6 +345,4 @@ def test_threads_that_wait_end_with_the_plain_client(caplog) -> None:
         thread.join(0.5)
     thread.join(PATIENCE)
     assert ended
-    said = [record.getMessage() for record in caplog.records if record.name == "asyncio"]
-    # gRPC hands this loop what it has left of the loops of earlier tests.
-    assert [each for each in said if "PollerCompletionQueue" not in each] == []
+    assert not [record for record in caplog.records if record.name == "asyncio"]

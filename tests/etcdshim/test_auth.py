@@ -225,7 +225,8 @@ async def test_a_backup_is_for_root_alone(server: Guarded) -> None:
     assert stream.answers.empty()
 
 
-async def test_a_list_in_parts_needs_what_a_list_needs(server: Guarded) -> None:
+@pytest.mark.parametrize("target", ["KEY", "MOD"])
+async def test_a_list_in_parts_needs_what_a_list_needs(server: Guarded, target: str) -> None:
     route = server.services.routes()["/etcdserverpb.KV/RangeStream"]
     assert isinstance(route, Streaming)
     for number in range(99):
@@ -234,7 +235,7 @@ async def test_a_list_in_parts_needs_what_a_list_needs(server: Guarded) -> None:
 
     def begin(end: bytes, **metadata: str) -> tuple[FakeStream, Any]:
         stream = FakeStream(metadata)
-        stream.requests.put_nowait(pb.RangeRequest(key=b"a", range_end=end))
+        stream.requests.put_nowait(pb.RangeRequest(key=b"a", range_end=end, sort_target=target))
         return stream, route.handler(cast(Stream, stream))
 
     own = {"token": await server.log_in("ann")}

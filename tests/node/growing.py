@@ -95,6 +95,7 @@ class Growing:
         self.reports: list[str] = []
         self.cut: set[frozenset[int]] = set()
         self.lives = 0
+        self.watched: set[int] = set()  # members that have watchers when their next driver begins
         self._next_id = total
         founders = tuple([Occupant(i + 1, f"n{i + 1}", (f"p{i + 1}",)) for i in range(total)])
         self.members: dict[int, Member] = {}
@@ -144,7 +145,7 @@ class Growing:
                 report=lambda text: self.reports.append(f"{self.now:.3f} m{member.id} {text}"),
             ),
             self.options._replace(member_id=member.id, is_new=is_new),
-            Hello(f"n{member.id}", ()),
+            Hello(f"n{member.id}", (), listens=member.id in self.watched),
         )
         member.driver = driver
         if not is_new:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from racos.errors import NotForLearner, RequestTimedOut
+from racos.errors import NotForLearner, RequestTimedOut, ServerStopped
 from racos.mvcc.command import DeleteRange, LeaseGrant, LeaseRevoke, Put, Range, Txn
 from racos.mvcc.errors import LeaseNotFound
 from racos.mvcc.members.commands import MemberLeave, MemberPromote
@@ -80,6 +80,40 @@ def test_its_watchers_hear_of_each_write_at_once():
     for _ in range(5):
         revision = at_once(cluster, cluster.submit(1, Put(b"a", b""))).revision
         assert cluster.driver(spare).store.revision == revision
+
+
+def test_so_do_watchers_that_were_there_before_its_driver():
+    """As when it has taken a state, or the number of votes has changed."""
+    cluster = Growing()
+    cluster.watched.add(2)
+    spare = cluster.add(1)
+    cluster.run(1.5)
+    for _ in range(5):
+        revision = at_once(cluster, cluster.submit(1, Put(b"a", b""))).revision
+        assert cluster.driver(spare).store.revision == revision
+
+
+def test_who_waits_for_a_batch_is_told_when_the_member_stops():
+    cluster, spare = with_one_more(1)
+    outcome, _ = sent_batch(cluster, spare, Put(b"a", b""))
+    cluster.driver(spare).stop(ServerStopped())
+    assert isinstance(outcome.error, ServerStopped)
+
+
+def test_a_write_that_has_timed_out_is_not_proposed_again():
+    cluster, spare = with_one_more(3)
+    outcome, (_, deputy, *_) = sent_batch(cluster, spare, Put(b"a", b""))
+    cluster.step()  # it is proposed, and nobody hears of that
+    cluster.flight.clear()
+    for other in {1, 2, 3} - {deputy}:
+        cluster.split(deputy, other)
+    cluster.do(deputy % 3 + 1, Put(b"b", b""))  # the others go on, and give its slot up
+    cluster.run(3.0)
+    assert isinstance(outcome.error, RequestTimedOut)
+    cluster.heal()
+    cluster.run(3.0)
+    cluster.do(deputy, Put(b"b", b""))
+    assert version(cluster, b"a", deputy) == 0
 
 
 def test_its_read_has_what_the_voter_that_it_asks_has_missed():

@@ -17,6 +17,7 @@ from cluster.members import add, remove, replace
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
+from racos.node.growth.guests import AWAY_SECONDS
 from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
@@ -258,6 +259,34 @@ async def test_a_single_member_is_replaced_while_it_serves(one: LocalCluster) ->
     one.start("n3")
     await asyncio.to_thread(one.wait_ready, PATIENCE)
     await assert_sound(one, operations)
+
+
+def test_large_values_through_a_member_without_a_vote_count_for_the_quota() -> None:
+    """It holds no parts of them, so its own disk says nothing."""
+    with LocalCluster(1, flags=[f"--quota-backend-bytes={4 << 20}"]) as cluster:
+        add(cluster, 1, PATIENCE)
+        with channel(cluster.endpoint("n2")) as to:
+            stub, written = rpc_pb2_grpc.KVStub(to), 0
+            with pytest.raises(grpc.RpcError, match="database space exceeded"):  # noqa: PT012
+                for written in range(20):
+                    stub.Put(pb.PutRequest(key=b"%d" % written, value=bytes(1 << 19)), PATIENCE)
+            found = stub.Range(pb.RangeRequest(key=b"0", range_end=b":"), PATIENCE).kvs
+        assert 6 <= written <= 8
+        assert [len(kv.value) for kv in found] == [1 << 19] * written
+
+
+def test_the_only_member_with_a_vote_stays_while_another_is_down(one: LocalCluster) -> None:
+    add(one, 1, PATIENCE)
+    one.kill("n2")
+    with channel(one.endpoint("n1")) as to:
+        stub = rpc_pb2_grpc.ClusterStub(to)
+        own = stub.MemberList(pb.MemberListRequest(), PATIENCE).header.member_id
+        time.sleep(AWAY_SECONDS)
+        with pytest.raises(grpc.RpcError, match="unhealthy cluster"):
+            stub.MemberRemove(pb.MemberRemoveRequest(ID=own), PATIENCE)
+    one.start("n2")
+    one.wait_ready(PATIENCE)
+    assert [one.figure(name, "racos_votes") for name in one.names] == [1, 0]
 
 
 def test_the_first_role_can_be_made_while_a_place_is_free() -> None:

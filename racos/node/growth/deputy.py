@@ -71,24 +71,18 @@ class Deputy:
         driver.batcher.put_back(Proposal(tagged, (Unheard(),), deadline, size, deadline))
 
 
-class _Read:
+class _Read(Unheard):
     """Waits behind a barrier for another member, which asks again if it hears nothing."""
 
-    __slots__ = ("_driver", "_finished", "_number", "_peer")
+    __slots__ = ("_driver", "_number", "_peer")
 
     def __init__(self, driver: Driver, peer: int, number: int) -> None:
+        super().__init__()
         self._driver = driver
         self._peer = peer
         self._number = number
-        self._finished = False
 
-    def done(self) -> bool:
-        return self._finished
-
-    def set_result(self, _result: None, /) -> None:
-        self._finished = True
+    def set_result(self, result: object, /) -> None:
+        super().set_result(result)
         if not self._driver.succession.end:  # else it has come through a later generation
             self._driver.tell(self._peer, ReadAnswer(self._number, self._driver.frontier))
-
-    def set_exception(self, _error: Exception, /) -> None:
-        self._finished = True

@@ -48,7 +48,6 @@ class Relay:
         "_paused_until",
         "_seed",
         "_sent",
-        "listens",
     )
 
     def __init__(self, driver: Driver, settings: Settings, member_id: int) -> None:
@@ -61,7 +60,6 @@ class Relay:
         self._sent: dict[bytes, _Sent] = {}  # by tag
         self._deputy = member_id % settings.quorum.total
         self._paused_until = -inf
-        self.listens = False  # somebody here wants to hear of changes at once
 
     def __bool__(self) -> bool:
         """Whether a batch is under way."""
@@ -89,7 +87,7 @@ class Relay:
         if late:
             self._deputy += 1
         waits = self._sent or barrier.targets or driver.batcher.commands or driver.batcher.ready
-        if not (waits or late or barrier.waiting or self.listens):
+        if not (waits or late or barrier.waiting or driver.listens):
             return
         deputy = self._choose(now)
         if deputy is None:

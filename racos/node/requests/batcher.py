@@ -65,7 +65,7 @@ class Unheard:
     def done(self) -> bool:
         return self._finished
 
-    def set_result(self, _result: Result, /) -> None:
+    def set_result(self, _result: object, /) -> None:
         self._finished = True
 
     def set_exception(self, _error: Exception, /) -> None:
