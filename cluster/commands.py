@@ -300,7 +300,7 @@ def add_command(
     data_dir: DataDir = _DEFAULT_DIR,
     timeout: Timeout = READY_TIMEOUT,
 ) -> None:
-    """Add nodes. A cluster has an odd number of voters: one node more has no vote yet."""
+    """Add nodes. Above two, the number of voters is odd: one node more has no vote yet."""
     from .members import add
 
     cluster = _open(data_dir, ())

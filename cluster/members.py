@@ -41,7 +41,8 @@ def add(cluster: LocalCluster, count: int, seconds: float) -> list[str]:
             raise
         cluster.start(name)
         names.append(name)
-    voters = (len(cluster.names) - 1) // 2 * 2 + 1
+    members = len(cluster.names)
+    voters = members if members == 2 else (members - 1) // 2 * 2 + 1
 
     def have_votes() -> bool:
         are_ready = all(cluster.is_ready(name) for name in cluster.names if _runs(cluster, name))

@@ -72,6 +72,8 @@ def _vote(cluster: LocalCluster, name: str) -> str | None:
     )
     if votes is None or left is None:
         return None
+    if not left and cluster.figure(name, "racos_copy_incomplete"):
+        return "yes, copy incomplete"
     return ("yes" if votes else "no") + (f", {left:.0f} to recode" if left else "")
 
 

@@ -52,6 +52,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} still lacks fragments of {{ $value }} batches"
+      - alert: RacosCopyIncomplete
+        expr: racos_copy_incomplete{job=~"racos.*"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is one of two members, and lacks large values"
       - alert: RacosFragmentsDamaged
         expr: racos_fragments_corrupt{job=~"racos.*"} > 0
         labels: {severity: critical}

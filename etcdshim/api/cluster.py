@@ -111,7 +111,7 @@ class ClusterService:
     async def member_promote(
         self, request: pb.MemberPromoteRequest, call: Call
     ) -> pb.MemberPromoteResponse:
-        """It gets its vote at once, or when there is another one: their number is odd."""
+        """It gets its vote at once, or with another one: above two, the number of votes is odd."""
         check_call(call, self._backend)
         await self._access.demand(call, Guard.check_root)
         member = self._find(request.ID)

@@ -28,7 +28,7 @@ from racos.core.quorum import Quorum
 from racos.erasure.codec import Codec
 from racos.mvcc.auth.commands import Accounts
 from racos.mvcc.command import Command, KeyValue, Load
-from racos.node.disk.datadir import LOG_FOLDER, may_ask
+from racos.node.disk.datadir import LOG_FOLDER, takes_vow
 from racos.node.log.records import encode
 from racos.node.requests.batch_codec import BatchEncoder
 from racos.node.settings.config import NodeConfig
@@ -141,7 +141,7 @@ def write_member(
     with DirectoryLock(directory):
         remember(directory, identity, config.k)
         disk = OsDisk(directory / LOG_FOLDER)
-        open_vow(disk, may_ask=may_ask(config))  # it may replace one that has spoken since
+        open_vow(disk, may_ask=takes_vow(config))  # it may replace one that has spoken since
         log = Log.open(
             disk,
             member_id=identity.member_id,

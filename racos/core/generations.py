@@ -31,12 +31,14 @@ class Regroup(NamedTuple):
     `ready`: members that get a vote by it, each with the number of its directory. What such a
     member has in another directory is no proof that it has said nothing (racos.core.vow).
     `informed`: members that have their memory. Unless most of those that would vote are among them,
-    the votes stay as they are.
+    the votes stay as they are. `pairs`: two members may have two votes. Earlier versions give them
+    one or three, and their logs have to come to the same when they are replayed.
     """
 
     generation: int
     ready: tuple[tuple[int, int], ...] = ()
     informed: tuple[int, ...] = ()
+    pairs: bool = False
 
 
 class Generation(NamedTuple):

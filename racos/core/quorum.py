@@ -23,6 +23,7 @@ class Quorum:
         "data",
         "everyone",
         "faults",
+        "losses",
         "majority",
         "total",
     )
@@ -37,6 +38,9 @@ class Quorum:
         self.total = total  # n
         self.faults = faults  # f
         self.data = data  # k
+        # Of disks, that a decided batch survives. Two replicas cannot go on without each other, but
+        # whoever runs two counts on having two copies.
+        self.losses = 1 if total == 2 else faults
         self.answers = total - faults  # n-f: one can wait for so many whoever has crashed
         self.majority = total // 2 + 1
         self.everyone = (1 << total) - 1  # bit set of all replicas
@@ -72,16 +76,16 @@ class Quorum:
 
     def width_for(self, holders: int) -> int:
         """Smallest width with which that many holders cover a value: |H| + c >= k + f + 1."""
-        return min(self.data, max(1, self.data + self.faults + 1 - holders))
+        return min(self.data, max(1, self.data + self.losses + 1 - holders))
 
     def cover(self, held: Collection[int], *, coded: bool) -> bool:
-        """Whether a batch survives any f further losses.
+        """Whether a batch survives any f further losses (see `losses`).
 
         `held` has one bit set of durable fragments per holder of the descriptor. A batch without
         coded values lies whole in its descriptor, so f+1 holders are enough. A coded one needs k
         distinct fragments left after the loss of any f holders.
         """
-        if len(held) <= self.faults:
+        if len(held) <= self.losses:
             return False
         if not coded:
             return True
@@ -92,7 +96,7 @@ class Quorum:
         return known
 
     def _survives(self, masks: Sequence[int]) -> bool:
-        for kept in combinations(masks, len(masks) - self.faults):
+        for kept in combinations(masks, len(masks) - self.losses):
             union = 0
             for mask in kept:
                 union |= mask

@@ -95,7 +95,7 @@ class Replica:
         )
         self._repeater = Repeater(self.me, self.quorum, self.window, self.outbox)
         self.vow = Vow(
-            self.quorum.faults, settings.rounds_max, memory, others=self.quorum.total - 1
+            self.quorum.losses, settings.rounds_max, memory, others=self.quorum.total - 1
         )
         self._goal = NOTHING  # a silent replica waits for the rounds up to there to be over
         self._nulls = Nulls(self.window, self.own, self.agreement)

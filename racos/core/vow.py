@@ -10,6 +10,8 @@ out it asks the others:
   f are without memory, or were never there, once a cluster has begun. That moment is proven by two
   answers of each around it; or by the word of one who saw such a moment, this replica among them.
 
+For two replicas f counts as 1 here: they begin together, and one without memory stays silent.
+
 A directory is named by a number drawn when it was made. Questions carry it, so an answer to an
 earlier life, or one about a directory that is gone, counts for nothing.
 """
@@ -198,6 +200,8 @@ class Vow:
     def awaited(self) -> str:
         """Why the vow is not known yet, for a person."""
         fresh, known = len(self._first_fresh), len(self._known)
+        if known and self._others == 1:
+            return "two members cannot rebuild each other: see docs/lost-quorum.md"
         text = f"{known} of {self._faults + 1} others with their memory have answered"
         if not self.memory.fresh or self._unmet != NOTHING:
             return text

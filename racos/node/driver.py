@@ -44,6 +44,7 @@ from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
 from racos.node.assembly import Calls, assemble
 from racos.node.engines import KITS, Kit
+from racos.node.fragments.copies import Copies
 from racos.node.fragments.rebuild import rebuild_open
 from racos.node.fragments.values import Loaded
 from racos.node.growth import frames
@@ -110,7 +111,7 @@ class Driver:
         self.vow_file = world.vow
         if hello is not None and world.vow is not None:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
-        self._member_id = options.member_id
+        self.member_id = options.member_id
         self._flusher = world.flusher
         self._clock = world.clock
         self._lease_clock = world.lease_clock or world.clock
@@ -158,8 +159,9 @@ class Driver:
         self.values.now = self._clock()
         self._apply()
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
+        self.copies = Copies(self, world.can_spare)
         self._members = self.store.members.members
-        self.is_removed = self._member_id in self._members.removed
+        self.is_removed = self.member_id in self._members.removed
 
     def _guard_calls(self) -> None:
         """Here, and not in each of them, so that they cost a voter nothing."""
@@ -283,7 +285,7 @@ class Driver:
         return False
 
     def _work(self, now: float) -> None:
-        if self.applier.removing and self._member_id in self.applier.removing:
+        if self.applier.removing and self.member_id in self.applier.removing:
             self._apply(in_steps=True)  # silent until it is known whether this member has left
             return
         if self.is_removed:
@@ -493,7 +495,7 @@ class Driver:
     def _members_changed(self, old: Members, new: Members) -> None:
         """Nothing that was known of a member holds for the next one at its position."""
         self._members = new
-        self.is_removed = self._member_id in new.removed
+        self.is_removed = self.member_id in new.removed
         for lane, (before, now) in enumerate(zip(old.positions, new.positions, strict=False)):
             if lane != self.me and (before and before.id) != (now and now.id):
                 self.hellos.pop(lane, None)
@@ -788,9 +790,12 @@ class Driver:
         self.replica.peers.note_own_whole(self.healer.holdings.whole)
         if self.values.demand.look(now) and self._hello is not None:
             self._greet(self._hello._replace(gathers=self.values.demand.is_high))
-        self.healer.tick(now, self.replica.peers.whole_everywhere)
+        # The last word of a member that was removed may come late: what it holds is gone with it.
+        is_full = None not in self.store.members.members.positions
+        self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)
         self.recoder.tick(now)
+        self.copies.tick()
         live = self.live(now)
         self.proof.tick(now, self.connected)
         self.leases.tick(now, live, live.bit_count() >= self.quorum.answers)
@@ -806,6 +811,7 @@ class Driver:
             not self.proof.proven
             or bool(self.succession.end)
             or not self.recoder.is_done
+            or self.copies.active
             or bool(self.healer.queue)
             or self.keeper.active
             or self.proof.rereading.is_hurried

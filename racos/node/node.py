@@ -226,6 +226,7 @@ class Node:
             applied=self._applied,
             report=log.warning,
             lease_clock=awake_or_not,
+            can_spare=self._can_spare,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:
@@ -299,6 +300,11 @@ class Node:
     def fits(self, cost: int) -> bool:
         """Whether quota and disk allow so many bytes more."""
         return cost < self._free_bytes()
+
+    def _can_spare(self, cost: int) -> bool:
+        """Whether so many bytes fit that no client has asked for, and leave room for theirs."""
+        room, wanted = self._data.room, cost + cost // 2
+        return self.fits(wanted) and wanted < room.free_bytes - room.sizes.high
 
     def _free_bytes(self) -> float:
         if self._data.room.is_short:
@@ -817,6 +823,8 @@ class Node:
         live = self.driver.taking_part(self._loop.time())
         others = [lane for lane in bits(live) if self.identity.members[lane].id != id_]
         stay = [each for each in table.positions if each and each.id not in (id_, *table.leaving)]
+        if self.driver.quorum.total == live.bit_count() == 2 and len(others) == 1:
+            return self.driver.planner.knows_pairs()  # both decide that there will be one voter
         if None in table.positions and len(stay) % 2 and not self.without_growth(id_):
             return len(others) > len(stay) // 2  # there will be fewer voters
         return len(others) >= self.driver.quorum.answers

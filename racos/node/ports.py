@@ -49,6 +49,7 @@ class World(NamedTuple):
     report: Callable[[str], None] = lambda _text: None  # a line for the operator
     # For read leases: another one that goes on while the machine sleeps. None: `clock` does.
     lease_clock: Callable[[], float] | None = None
+    can_spare: Callable[[int], bool] = lambda _bytes: True  # of quota and disk
 
 
 class Options(NamedTuple):

@@ -428,14 +428,16 @@ class MembersSettled(_message.Message):
     def __init__(self, since: _Optional[int] = ...) -> None: ...
 
 class Regroup(_message.Message):
-    __slots__ = ("generation", "ready", "informed")
+    __slots__ = ("generation", "ready", "informed", "pairs")
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
     INFORMED_FIELD_NUMBER: _ClassVar[int]
+    PAIRS_FIELD_NUMBER: _ClassVar[int]
     generation: int
     ready: _containers.RepeatedCompositeFieldContainer[Ready]
     informed: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, generation: _Optional[int] = ..., ready: _Optional[_Iterable[_Union[Ready, _Mapping]]] = ..., informed: _Optional[_Iterable[int]] = ...) -> None: ...
+    pairs: bool
+    def __init__(self, generation: _Optional[int] = ..., ready: _Optional[_Iterable[_Union[Ready, _Mapping]]] = ..., informed: _Optional[_Iterable[int]] = ..., pairs: _Optional[bool] = ...) -> None: ...
 
 class Ready(_message.Message):
     __slots__ = ("id", "directory")

@@ -260,7 +260,7 @@ class FragmentReply(_message.Message):
     def __init__(self, number: _Optional[int] = ..., held: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life")
+    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life", "pairs")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_URLS_FIELD_NUMBER: _ClassVar[int]
     LISTENS_FIELD_NUMBER: _ClassVar[int]
@@ -274,6 +274,7 @@ class Hello(_message.Message):
     SHORT_KINDS_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     LIFE_FIELD_NUMBER: _ClassVar[int]
+    PAIRS_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_urls: _containers.RepeatedScalarFieldContainer[str]
     listens: bool
@@ -287,7 +288,8 @@ class Hello(_message.Message):
     short_kinds: int
     member_id: int
     life: int
-    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ...) -> None: ...
+    pairs: bool
+    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ..., pairs: _Optional[bool] = ...) -> None: ...
 
 class Relayed(_message.Message):
     __slots__ = ("life", "tag")

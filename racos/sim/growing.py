@@ -49,7 +49,7 @@ from racos.sim.world import World
 from racos.storage.log import Log
 from racos.storage.vow import VowFile, Written, write_vow
 
-FOUNDERS = (1, 1, 3)  # drawn by each seed
+FOUNDERS = (1, 1, 3, 2, 4)  # drawn by each seed
 CHANGE_SECONDS = 0.5  # mean time between two wishes to change the members
 ANSWER_SECONDS = 1.0  # after which somebody else is asked
 STABLE_SECONDS = 40.0  # after the heal, until nothing is under way
@@ -268,7 +268,10 @@ class GrowingWorld(World):
             if driver is not None and _speaks(driver) and machine.member_id != id_:
                 number = machine.peer(id_)
                 live = driver.taking_part(machine.clock()) & ~(0 if number is None else 1 << number)
-                if live.bit_count() >= driver.quorum.answers:
+                is_pair = (
+                    driver.quorum.total == driver.taking_part(machine.clock()).bit_count() == 2
+                )
+                if is_pair or live.bit_count() >= driver.quorum.answers:
                     return True
         return False
 
@@ -390,7 +393,7 @@ class GrowingWorld(World):
         return (
             len(numbers) == 1
             and not (newest.leaving or newest.recoding)
-            and sum(follower.wants_vote for follower in started) < 2
+            and sum(each.wants_vote for each in started) < min(2, len(newest.positions))
             and all(machine.known.changes == newest.changes for machine in alive)
             and all(_is_done(machine.driver) for machine in alive)
         )

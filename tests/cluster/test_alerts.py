@@ -92,6 +92,7 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
         pytest.param(
             {"n1": {"racos_fragments_missing": "7"}}, ["RacosFragmentsMissing"], id="away"
         ),
+        pytest.param({"n1": {"racos_copy_incomplete": "1"}}, ["RacosCopyIncomplete"], id="two"),
         pytest.param({"n1": {"racos_fragments_corrupt": "7"}}, ["RacosFragmentsDamaged"], id="rot"),
         pytest.param(
             {"n1": {f"{SYNCS} 0.512": "0", f"{SYNCS} +Inf": f"0+100x{MINUTES}"}},

@@ -26,7 +26,7 @@ def survives_any_losses(quorum: Quorum, masks: Sequence[int]) -> bool:
     """
     for few in combinations(range(quorum.total), quorum.data - 1):
         inside = sum(1 << fragment for fragment in few)
-        if sum(1 for mask in masks if mask & ~inside) <= quorum.faults:
+        if sum(1 for mask in masks if mask & ~inside) <= quorum.losses:
             return False
     return True
 
@@ -51,7 +51,7 @@ def test_cover_of_equal_widths_is_what_brute_force_says(total: int, faults: int,
             masks = [quorum.share(holder, width) for holder in holders]
             covered = quorum.cover(masks, coded=True)
             assert covered == survives_any_losses(quorum, masks), (width, holders)
-            if len(holders) > faults and len(holders) + width >= data + faults + 1:
+            if len(holders) > quorum.losses and len(holders) + width >= data + quorum.losses + 1:
                 assert covered, "the closed formula must be enough"
 
 
@@ -75,20 +75,20 @@ def test_the_closed_formula_is_exact_for_neighbours_in_a_row(
     for width in range(1, data + 1):
         for count in range(1, total - width + 2):
             masks = [quorum.share(holder, width) for holder in range(count)]
-            formula = count > faults and count + width >= data + faults + 1
+            formula = count > quorum.losses and count + width >= data + quorum.losses + 1
             assert quorum.cover(masks, coded=True) == formula, (width, count)
 
 
 @pytest.mark.parametrize(("total", "faults", "data"), CONFIGURATIONS)
 def test_width_for_is_the_smallest_that_covers(total: int, faults: int, data: int) -> None:
     quorum = Quorum(total, faults, data)
-    for count in range(faults + 1, total + 1):
+    for count in range(quorum.losses + 1, total + 1):
         width = quorum.width_for(count)
         assert 1 <= width <= data
         for holders in combinations(range(total), count):
             masks = [quorum.share(holder, width) for holder in holders]
             assert quorum.cover(masks, coded=True)
-        assert width == 1 or count + width - 1 < data + faults + 1
+        assert width == 1 or count + width - 1 < data + quorum.losses + 1
 
 
 @pytest.mark.parametrize(("total", "faults", "data"), CONFIGURATIONS)
@@ -97,7 +97,12 @@ def test_an_inline_batch_needs_one_holder_more_than_may_be_lost(
 ) -> None:
     quorum = Quorum(total, faults, data)
     for count in range(total + 1):
-        assert quorum.cover([1] * count, coded=False) == (count > faults)
+        assert quorum.cover([1] * count, coded=False) == (count > quorum.losses)
+
+
+def test_a_batch_survives_the_loss_of_f_disks_and_of_one_of_two() -> None:
+    for total, faults, data in CONFIGURATIONS:
+        assert Quorum(total, faults, data).losses == (1 if total == 2 else faults)
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ from cluster.supervisor import LocalCluster, NodeSpec
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import AuthStub, ClusterStub, KVStub, LeaseStub, MaintenanceStub
 from tests.compat.endpoints import channel
+from tests.robustness.test_two_members import go_on_alone, make_two
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -44,8 +45,8 @@ def source_of(commit: str, tree: Path) -> Path:
 class Upgraded(LocalCluster):
     """Members run the old source until they are named in `new`."""
 
-    def __init__(self, old: Path) -> None:
-        super().__init__(3)
+    def __init__(self, old: Path, nodes: int = 3) -> None:
+        super().__init__(nodes)
         self.old = old
         self.new: set[str] = set()
 
@@ -166,3 +167,27 @@ def test_members_that_know_less_shorthand_work_beside_new_ones(tmp_path):
         assert len(set(everything(cluster, 18))) == 1
         for name in cluster.names:
             assert "bad_frame" not in cluster.log_path(name).read_text()
+
+
+def test_two_members_of_the_first_version_become_two_copies(first_version):
+    """That gave each of them half of every large value."""
+    written = 0
+    with Upgraded(first_version, 2) as cluster:
+        with channel(cluster.endpoint("n1")) as open_channel:
+            LeaseStub(open_channel).LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=600))
+        for name in cluster.names:
+            for endpoint in cluster.endpoints() * 3:
+                with channel(endpoint) as open_channel:
+                    KVStub(open_channel).Put(put(written), timeout=PATIENCE)
+                written += 1
+            cluster.stop(name)
+            cluster.new.add(name)
+            cluster.start(name)
+            cluster.wait_ready()
+        make_two(cluster)
+        for name in cluster.names:
+            cluster.kill(name)
+        go_on_alone(cluster, "n2")
+        with channel(cluster.endpoint("n2")) as open_channel:
+            found = KVStub(open_channel).Range(pb.RangeRequest(key=b"k", range_end=b"l"), PATIENCE)
+        assert [kv.value for kv in found.kvs] == [value(number) for number in range(written)]

@@ -39,7 +39,7 @@ def ids(members: Members) -> list[int | None]:
 @pytest.mark.parametrize(
     ("before", "after", "without"),
     [
-        (table(1, waiting=(2,)), [1], [2]),  # two votes would tolerate no loss, and need both
+        (table(1, waiting=(2,)), [1], [2]),  # as in the logs of earlier versions
         (table(1, waiting=(2, 3)), [1, 2, 3], []),
         (table(1, waiting=(2, 3, 4)), [1, 2, 3], [4]),
         (table(1, 2, 3, waiting=(4, 5)), [1, 2, 3, 4, 5], []),
@@ -58,6 +58,33 @@ def test_votes_are_odd_and_members_keep_their_places(
     assert [each.occupant.id for each in found.followers] == without
     assert found.recoding == found.changes == before.changes + 1
     assert not found.leaving
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "without"),
+    [
+        (table(1, waiting=(2,)), [1, 2], []),
+        (table(1, waiting=(2, 3)), [1, 2, 3], []),
+        (table(1, 2, waiting=(3,)), [1, 2, 3], []),
+        (table(1, 2, waiting=(3, 4)), [1, 2, 3], [4]),
+        (table(1, 2, 3, waiting=(4,)), [1, 2, 3], [4]),
+        (table(1, 2, leaving=(1,)), [2], [1]),
+        (table(1, 2, waiting=(3,), leaving=(1,)), [3, 2], [1]),
+        (table(1, None, 3), [1, None, 3], []),  # for the one that replaces the second
+        (table(1, 2, 3, None), [1, 2, 3], []),
+    ],
+)
+def test_two_members_have_two_votes(before, after, without):
+    found = regrouped(before, {2, 3, 4}, {1, 2, 3, 4}, pairs=True)
+    assert ids(found) == after
+    assert [each.occupant.id for each in found.followers] == without
+
+
+def test_one_of_two_stays_until_the_other_can_decide_alone():
+    after = changed(table(1, 2), MemberLeave(2))
+    assert (ids(after), after.leaving) == ([1, 2], (2,))
+    with pytest.raises(TooFewMembers):
+        changed(after, MemberLeave(1))
 
 
 def test_only_members_that_are_ready_get_a_vote() -> None:

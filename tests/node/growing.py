@@ -96,6 +96,8 @@ class Growing:
         self.cut: set[frozenset[int]] = set()
         self.lives = 0
         self.watched: set[int] = set()  # members that have watchers when their next driver begins
+        self.without_pairs: set[int] = set()  # of a version that never gives two members two votes
+        self.spare_bytes = 1 << 40  # of each member's quota
         self._next_id = total
         founders = tuple([Occupant(i + 1, f"n{i + 1}", (f"p{i + 1}",)) for i in range(total)])
         self.members: dict[int, Member] = {}
@@ -142,10 +144,16 @@ class Growing:
                 lambda: self.now,
                 vow=vow,
                 stage=MemoryShelf,
+                can_spare=lambda size: size <= self.spare_bytes,
                 report=lambda text: self.reports.append(f"{self.now:.3f} m{member.id} {text}"),
             ),
             self.options._replace(member_id=member.id, is_new=is_new),
-            Hello(f"n{member.id}", (), listens=member.id in self.watched),
+            Hello(
+                f"n{member.id}",
+                (),
+                listens=member.id in self.watched,
+                pairs=member.id not in self.without_pairs,
+            ),
         )
         member.driver = driver
         if not is_new:

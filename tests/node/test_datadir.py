@@ -58,13 +58,19 @@ def test_an_empty_directory_is_fresh(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("members", "options"),
-    [(1, {}), (2, {}), (3, {"engine": QUEUE})],
-    ids=["one", "two", "queue engine"],
+    [(1, {}), (2, {"engine": QUEUE}), (3, {"engine": QUEUE})],
+    ids=["one", "two of the queue engine", "queue engine"],
 )
 def test_where_nobody_could_be_asked_it_is_taken_for_new(
     tmp_path: Path, members: int, options: dict[str, str]
 ) -> None:
     assert started(datadir(tmp_path, members, **options)).kept
+
+
+@pytest.mark.parametrize("state", ["new", "existing"])
+def test_one_of_two_has_to_hear_the_other_first(tmp_path: Path, state: str) -> None:
+    written = started(datadir(tmp_path, 2, initial_cluster_state=state))
+    assert (written.fresh, written.kept) == (True, False)
 
 
 def test_in_an_existing_cluster_nothing_is_new(tmp_path: Path) -> None:
@@ -113,7 +119,7 @@ def test_what_is_damaged_is_put_aside_and_the_node_begins_without_memory(
 
 
 @pytest.mark.parametrize("harm", HARM, ids=lambda harm: harm.__name__)
-@pytest.mark.parametrize(("members", "options"), [(1, {}), (3, {"engine": QUEUE})])
+@pytest.mark.parametrize(("members", "options"), [(1, {}), (2, {}), (3, {"engine": QUEUE})])
 def test_where_nobody_could_be_asked_damage_is_refused(
     tmp_path: Path, members: int, options: dict[str, str], harm: object
 ) -> None:

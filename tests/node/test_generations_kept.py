@@ -42,6 +42,13 @@ def test_what_was_written_is_read() -> None:
     assert read_kept(MemoryShelf(), THREE).generations.newest.quorum.constants == (3, 1, 2)
 
 
+@pytest.mark.parametrize("pairs", [False, True])
+def test_so_is_the_change_that_ends_a_generation(pairs: bool) -> None:
+    shelf = MemoryShelf()
+    write_kept(shelf, Kept(Generations.founded(ONE)).ended(Regroup(0, ((2, 7),), (1, 2), pairs), 9))
+    assert read_kept(shelf, ONE)[1:] == (((2, 7),), (1, 2), pairs)
+
+
 @pytest.mark.parametrize(("member", "lane"), [(1, 0), (3, 2), (4, 3), (9, 3)])
 def test_the_index_says_which_lane_a_member_has(member: int, lane: int) -> None:
     stands = standing(grown(), ONE, 0, member)

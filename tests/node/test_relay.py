@@ -18,6 +18,7 @@ from tests.node.test_puts_together import Together, puts
 
 def with_one_more(voters, **options):
     cluster = Growing(voters)
+    cluster.without_pairs.add(2)  # or the second member would soon have a vote
     spare = cluster.add(1, **options)
     assert cluster.run(5.0, lambda: cluster.driver(spare).proof.proven)
     cluster.run(0.5)
@@ -86,6 +87,7 @@ def test_so_do_watchers_that_were_there_before_its_driver():
     """As when it has taken a state, or the number of votes has changed."""
     cluster = Growing()
     cluster.watched.add(2)
+    cluster.without_pairs.add(2)
     spare = cluster.add(1)
     cluster.run(1.5)
     for _ in range(5):

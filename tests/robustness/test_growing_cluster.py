@@ -207,7 +207,7 @@ def test_members_that_know_an_earlier_code_are_let_in() -> None:
 
 
 def test_only_who_was_added_as_a_learner_is_one_to_prometheus(one: LocalCluster) -> None:
-    add(one, 1, PATIENCE)
+    add(one, 3, PATIENCE)
     name = one.add()
     with channel(one.endpoint("n2")) as to:
         stub = rpc_pb2_grpc.ClusterStub(to)
@@ -215,11 +215,11 @@ def test_only_who_was_added_as_a_learner_is_one_to_prometheus(one: LocalCluster)
         id_ = stub.MemberAdd(request, timeout=PATIENCE).member.ID
         one.start(name)
         wait_until(lambda: "ready to serve" in one.log_path(name).read_text(), "the learner")
-        assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 0, 1]
-        assert [one.figure(name, "racos_votes") for name in one.names] == [1, 0, 0]
+        assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0] * 4 + [1]
+        assert sum([one.figure(name, "racos_votes") for name in one.names]) == 3
         stub.MemberPromote(pb.MemberPromoteRequest(ID=id_), timeout=PATIENCE)
     one.wait_ready(PATIENCE)
-    assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0, 0, 0]
+    assert [one.figure(name, "etcd_server_is_learner") for name in one.names] == [0] * 5
 
 
 async def test_each_new_member_serves_before_the_next_one_comes(one: LocalCluster) -> None:
@@ -263,9 +263,9 @@ async def test_a_single_member_is_replaced_while_it_serves(one: LocalCluster) ->
 
 def test_large_values_through_a_member_without_a_vote_count_for_the_quota() -> None:
     """It holds no parts of them, so its own disk says nothing."""
-    with LocalCluster(1, flags=[f"--quota-backend-bytes={4 << 20}"]) as cluster:
+    with LocalCluster(3, flags=[f"--quota-backend-bytes={2 << 20}"]) as cluster:
         add(cluster, 1, PATIENCE)
-        with channel(cluster.endpoint("n2")) as to:
+        with channel(cluster.endpoint("n4")) as to:
             stub, written = rpc_pb2_grpc.KVStub(to), 0
             with pytest.raises(grpc.RpcError, match="database space exceeded"):  # noqa: PT012
                 for written in range(20):
@@ -275,18 +275,18 @@ def test_large_values_through_a_member_without_a_vote_count_for_the_quota() -> N
         assert [len(kv.value) for kv in found] == [1 << 19] * written
 
 
-def test_the_only_member_with_a_vote_stays_while_another_is_down(one: LocalCluster) -> None:
+def test_neither_of_two_is_removed_while_one_is_down(one: LocalCluster) -> None:
     add(one, 1, PATIENCE)
     one.kill("n2")
     with channel(one.endpoint("n1")) as to:
         stub = rpc_pb2_grpc.ClusterStub(to)
-        own = stub.MemberList(pb.MemberListRequest(), PATIENCE).header.member_id
         time.sleep(AWAY_SECONDS)
-        with pytest.raises(grpc.RpcError, match="unhealthy cluster"):
-            stub.MemberRemove(pb.MemberRemoveRequest(ID=own), PATIENCE)
+        for member in stub.MemberList(pb.MemberListRequest(), PATIENCE).members:
+            with pytest.raises(grpc.RpcError, match="unhealthy cluster"):
+                stub.MemberRemove(pb.MemberRemoveRequest(ID=member.ID), PATIENCE)
     one.start("n2")
     one.wait_ready(PATIENCE)
-    assert [one.figure(name, "racos_votes") for name in one.names] == [1, 0]
+    assert [one.figure(name, "racos_votes") for name in one.names] == [1, 1]
 
 
 def test_the_first_role_can_be_made_while_a_place_is_free() -> None:

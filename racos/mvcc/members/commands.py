@@ -22,7 +22,7 @@ class Follower(NamedTuple):
     """A member without a vote: it has the state, and takes part in no decision."""
 
     occupant: Occupant
-    wants_vote: bool  # it gets one as soon as it has caught up, and the number of voters is odd
+    wants_vote: bool  # it gets one when it has caught up, as `racos.mvcc.members.regrouping` says
     leaves: bool = False  # it had a vote, and goes when the others have all that it holds
 
 

@@ -3,6 +3,8 @@
 The number of voters is odd: one more than an odd number would tolerate no loss more, and need one
 answer more. Members that want a vote wait until they are two, or until a vote is free. Two of five
 that leave take their positions with them.
+
+But two members have two votes, as only then each has all that is written.
 """
 
 from __future__ import annotations
@@ -16,21 +18,24 @@ from racos.mvcc.members.table import Members
 VOTERS_MAX: Final = 9
 
 
-def regrouped(members: Members, ready: Collection[int], informed: Collection[int]) -> Members:
+def regrouped(
+    members: Members, ready: Collection[int], informed: Collection[int], *, pairs: bool = False
+) -> Members:
     """The table of the next generation.
 
     `ready`: ids of members that may get a vote. `informed`: of those that have their memory. One
     without it has to ask most of the voters, and in a new generation again: if those do not have
     theirs either, nobody ever votes. Who leaves may be needed for that, so all votes stay then.
+    `pairs`: whether two members may have two votes (racos.core.generations.Regroup).
     """
-    changed = _with_other_votes(members, ready)
+    changed = _with_other_votes(members, ready, pairs=pairs)
     voting = [each for each in changed.positions if each is not None and each.id in informed]
     if len(voting) > len(changed.positions) // 2:
         return changed
     return members._replace(changes=changed.changes, recoding=changed.recoding)
 
 
-def _with_other_votes(members: Members, ready: Collection[int]) -> Members:
+def _with_other_votes(members: Members, ready: Collection[int], *, pairs: bool) -> Members:
     leaving = set(members.leaving)
     stay = [each if each and each.id not in leaving else None for each in members.positions]
     staying = sum(each is not None for each in stay)
@@ -39,9 +44,12 @@ def _with_other_votes(members: Members, ready: Collection[int]) -> Members:
         for each in members.followers
         if each.wants_vote and not each.leaves and each.occupant.id in ready
     ][: VOTERS_MAX - staying]
-    if new and not (staying + len(new)) % 2:
-        new.pop()
-    total = (staying + len(new)) // 2 * 2 + 1
+    if pairs and staying + len(new) == 2:
+        total = 3 if len(members.positions) == 3 else 2  # a free one of three is kept for the next
+    else:
+        if new and not (staying + len(new)) % 2:
+            new.pop()
+        total = (staying + len(new)) // 2 * 2 + 1
     positions = _placed(stay, [each.occupant for each in new], total)
     given_back = [
         Follower(each, wants_vote=False, leaves=True)
@@ -66,9 +74,11 @@ def _placed(
     return tuple(positions)
 
 
-def changes_voters(members: Members, ready: Collection[int], informed: Collection[int]) -> bool:
+def changes_voters(
+    members: Members, ready: Collection[int], informed: Collection[int], *, pairs: bool = False
+) -> bool:
     """Whether a new generation would have other voters, or another number of them."""
-    positions = regrouped(members, ready, informed).positions
+    positions = regrouped(members, ready, informed, pairs=pairs).positions
     return len(positions) != len(members.positions) or _ids(positions) != _ids(members.positions)
 
 

@@ -170,7 +170,7 @@ def _settled(members: Members) -> Members:
 def _leaving(members: Members, command: MemberLeave | MemberRemove) -> Members:
     id_ = command.id
     place = _place(members.positions, id_)
-    if not members.recoding and None not in members.positions and len(members.positions) > 1:
+    if not members.recoding and None not in members.positions and len(members.positions) > 2:
         removed = (*members.removed, id_)[-REMOVED_MAX:]
         positions = _with(members.positions, place, None)
         _check_stay(positions, members.leaving)

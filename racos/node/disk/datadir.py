@@ -27,7 +27,7 @@ from racos.storage.log import Damaged, Log, LogError
 from racos.storage.staging import INDEX_FOLDER, IndexPlace
 from racos.storage.vow import VowFile, open_vow
 
-__all__ = ["ASIDE", "LOG_FOLDER", "DataDir", "aside", "may_ask", "set_aside"]
+__all__ = ["ASIDE", "LOG_FOLDER", "DataDir", "aside", "may_ask", "set_aside", "takes_vow"]
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +52,7 @@ class DataDir:
         self._disk = disk
         self._ids = {"member_id": identity.member_id, "cluster_id": identity.cluster_id}
         self._may_ask = may_ask(config)
+        self._takes_vow = takes_vow(config)
         self._is_founder = config.initial_cluster_state == "new"
         self._grants_leases = config.max_clock_drift > 0
         self._log: Log | None = None
@@ -70,8 +71,9 @@ class DataDir:
         ballast = Ballast(disk, sizes.ballast)
         if disk.space().free < sizes.cramped:
             ballast.give(ballast.size_bytes)  # a start has to write a little, too
-        lost = bool(aside(self._path)) or not self._is_founder
-        self.vow = open_vow(disk, may_ask=self._may_ask, lost=lost)
+        # Of two, the other one either knows that the cluster has begun, or nobody is left who does.
+        lost = bool(aside(self._path)) or (self._may_ask and not self._is_founder)
+        self.vow = open_vow(disk, may_ask=self._takes_vow, lost=lost)
         # Without its memory a member cannot know.
         self.owes_leases |= mark_leases(disk, grants=self._grants_leases)
         self.owes_leases |= not self.vow.written.kept
@@ -153,6 +155,12 @@ def may_ask(config: NodeConfig) -> bool:
         if kept.member_id not in voters:
             return True  # it has no vote, and the others have everything
     return config.f > 0
+
+
+def takes_vow(config: NodeConfig) -> bool:
+    """Whether a member on an empty directory has to hear the others before it speaks. One of two
+    cannot be rebuilt, but must not pass for a new one and contradict what it has promised."""
+    return may_ask(config) or (config.engine == LANES and config.n == 2)
 
 
 def aside(path: Path) -> list[Path]:

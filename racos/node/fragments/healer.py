@@ -15,6 +15,8 @@ What others said is kept in memory only: after a restart nothing is pruned befor
 again. A fragment found damaged later counts as one of the f losses until it is healed; the replica
 says less then, and nothing above that point is pruned.
 
+Two members keep more than their own: see `racos.node.fragments.copies`.
+
 Nothing is kept on disk for this: the log tells after a restart what is missing.
 """
 
@@ -133,6 +135,11 @@ class Healer:
         if self.holdings.applied(position):
             heappush(self.queue, -position)
 
+    def found(self, position: int, held: int) -> None:
+        """The index names these fragments of a batch."""
+        if self.holdings.loaded(position, held):
+            heappush(self.queue, -position)
+
     def durable(self, sequence: int) -> None:
         """The log is durable up to this record."""
         self.holdings.durable(sequence)
@@ -178,8 +185,7 @@ class Healer:
     def _load(self) -> None:
         """After a start: what the index names, some at a time."""
         for position, held in self._catalog.load():
-            if self.holdings.loaded(position, held):
-                heappush(self.queue, -position)
+            self.found(position, held)
 
     def keep_late(self, pay: Pay) -> None:
         """A batch came, maybe after it was applied here without its own fragment."""
@@ -322,9 +328,11 @@ class Holdings:
         "_applied_end",
         "_catalog",
         "_first",
+        "_kept",
         "_others_whole",
         "_own",
         "_wide",
+        "copy",
         "missing",
         "records",
         "surplus",
@@ -336,6 +344,8 @@ class Holdings:
         newest = catalog.generations.newest
         self._first = newest.start_position if lane < newest.total else 1 << 62
         self._own = self._wide = 1 << lane
+        self._kept = 0b11 if newest.total == 2 else self._own  # what is no surplus
+        self.copy = 0  # further fragments that are needed of every batch, as one of two members
         self._others_whole = 0  # below it all others held their own fragments at some time
         self._catalog = catalog
         self._applied_end = 0  # the durable log says that all below is decided and applied
@@ -347,10 +357,10 @@ class Holdings:
         """Bit set of the fragments that this replica should hold of a batch, and must not lose."""
         if position < self._first:
             return 0
-        return self._own if position < self._others_whole else self._wide
+        return self.copy | (self._own if position < self._others_whole else self._wide)
 
     def _has_surplus(self, position: int, held: int) -> bool:
-        return position >= self._first and bool(held & ~self._own)
+        return position >= self._first and bool(held & ~self._kept)
 
     def note_others(self, whole: int) -> None:
         """All others hold their own fragments below this position."""
@@ -363,7 +373,7 @@ class Holdings:
     def narrow(self, not_durable: Container[int]) -> None:
         """The own fragment is enough again; it is not durable yet of these batches."""
         self._wide = self._own
-        held = [each for each in self.missing if self._catalog.held(each) & self._own]
+        held = [each for each in self.missing if not self._lacks(each, self._catalog.held(each))]
         self.missing -= {position for position in held if position not in not_durable}
 
     def _lacks(self, position: int, held: int) -> bool:

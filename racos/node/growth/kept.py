@@ -24,19 +24,22 @@ _GENERATION = struct.Struct("<QQHHHQ")
 _DIRECTORY = struct.Struct("<QQ")  # member, number of its directory
 _ID = struct.Struct("<Q")
 _SEQUENCE = struct.Struct("<Q")
+_PAIRS: Final = b"\x02"  # at the end, or nothing
 
 
 class Kept(NamedTuple):
     generations: Generations
     # By member: the directory for which it was given its vote. Founders are not in it.
     directories: tuple[tuple[int, int], ...] = ()
-    informed: tuple[int, ...] = ()  # of the change that ends the newest one (Regroup)
+    # Of the change that ends the newest one (Regroup):
+    informed: tuple[int, ...] = ()
+    pairs: bool = False
 
     def ended(self, regroup: Regroup, round_: int) -> Kept:
         """The newest generation ends before that round."""
         directories = {**dict(self.directories), **dict(regroup.ready)}
         named = tuple(sorted(directories.items()))
-        return Kept(self.generations.ended(round_), named, regroup.informed)
+        return Kept(self.generations.ended(round_), named, regroup.informed, regroup.pairs)
 
 
 def read_kept(shelf: Readable, founding: Quorum) -> Kept:
@@ -49,11 +52,13 @@ def decode(data: bytes) -> Kept:
     count, directories, informed = _HEAD.unpack_from(data)
     named_at = _HEAD.size + count * _GENERATION.size
     ids_at = named_at + directories * _DIRECTORY.size
-    assert len(data) == ids_at + informed * _ID.size, "an entry of generations is cut"
+    end = ids_at + informed * _ID.size
+    pairs = data[end:] == _PAIRS
+    assert len(data) == end + pairs, "an entry of generations is cut"
     known = [Generation(*each) for each in _GENERATION.iter_unpack(data[_HEAD.size : named_at])]
     named = tuple([(id_, number) for id_, number in _DIRECTORY.iter_unpack(data[named_at:ids_at])])
-    ids = tuple([id_ for (id_,) in _ID.iter_unpack(data[ids_at:])])
-    return Kept(Generations(known), named, ids)
+    ids = tuple([id_ for (id_,) in _ID.iter_unpack(data[ids_at:end])])
+    return Kept(Generations(known), named, ids, pairs)
 
 
 def write_kept(shelf: Shelf, kept: Kept) -> None:
@@ -62,6 +67,8 @@ def write_kept(shelf: Shelf, kept: Kept) -> None:
     parts += [_GENERATION.pack(*each) for each in known]
     parts += [_DIRECTORY.pack(*each) for each in named]
     parts += map(_ID.pack, informed)
+    if kept.pairs:
+        parts.append(_PAIRS)
     shelf.put(GENERATIONS, b"".join(parts))
 
 

@@ -1,9 +1,9 @@
 """Who proposes that the number of voters changes, and when.
 
 A member that wants a vote gets one when it has the state of the others, but for what is under way,
-and when the number of voters stays odd by it. One that gives its vote back has gone for good when
-the others have all that they need of it. The first member that answers proposes it, and after a
-while the next one. None of this matters to safety.
+and when the number of voters is two or odd by it. One that gives its vote back has gone for good
+when the others have all that they need of it. The first member that answers proposes it, and after
+a while the next one. None of this matters to safety.
 """
 
 from __future__ import annotations
@@ -29,6 +29,8 @@ TAKE_OVER_SECONDS: Final = 0.5  # between the turn of one proposer and that of t
 # and so much history is told in some tens of milliseconds.
 BEHIND_WINDOWS: Final = 8
 AGAIN_SECONDS: Final = 5.0  # before the same member proposes it again
+# For a third member that was added with the second: each change codes all large values anew.
+THIRD_SECONDS: Final = 3.0
 
 
 class Planner:
@@ -51,7 +53,7 @@ class Planner:
         driver = self._driver
         members = driver.store.members.members
         is_whole = not (members.followers or members.leaving or members.recoding)
-        if is_whole and members.positions.count(None) < 2:
+        if is_whole and members.positions.count(None) <= len(members.positions) % 2:
             self._wanted_since = None
             return
         if driver.succession.end or not driver.proof.proven or not driver.votes:
@@ -59,26 +61,37 @@ class Planner:
         # One after the other: before all values are coded anew, they are only as safe as before.
         ready = {} if members.recoding else self.ready()
         informed = self._informed(members, ready, now)
+        pairs = self.knows_pairs()
+        # Two votes do not become three only because a member has not been heard.
+        as_pair = pairs or len(members.positions) == 2
         is_due = (
             not driver.catalog.has_older_codes
             if members.recoding
-            else changes_voters(members, ready, informed)
+            else changes_voters(members, ready, informed, pairs=as_pair)
         )
         if not is_due or not self._is_known_to_all():
             self._wanted_since = None
             return
         if self._wanted_since is None:
             self._wanted_since = now
-        before_me = driver.live(now) & (1 << driver.me) - 1
-        due = self._wanted_since + before_me.bit_count() * TAKE_OVER_SECONDS
+        due = self._wanted_since + self._delay(members, ready, now)
         if now < max(due, self._proposed_at.get(members.recoding, -inf) + AGAIN_SECONDS):
             return
         self._proposed_at[members.recoding] = now
         if members.recoding:
             driver.submit(MembersSettled(members.recoding), Unheard())  # or else again later
             return
-        change = Regroup(driver.generation, tuple(sorted(ready.items())), tuple(sorted(informed)))
+        named = tuple(sorted(ready.items()))
+        change = Regroup(driver.generation, named, tuple(sorted(informed)), pairs)
         driver.batcher.put_back(Proposal(batch_codec.prepare_change(change), (), inf))
+
+    def _delay(self, members: Members, ready: Collection[int], now: float) -> float:
+        """Seconds for which a change has to be due before this member proposes it."""
+        if len(members.positions) == 1 and not (members.recoding or members.leaving):
+            waiting = [each.occupant.id in ready for each in members.followers if each.wants_vote]
+            return THIRD_SECONDS if sum(waiting) == 1 < len(waiting) else 0.0
+        before_me = self._driver.live(now) & (1 << self._driver.me) - 1
+        return before_me.bit_count() * TAKE_OVER_SECONDS
 
     def _informed(self, members: Members, ready: Collection[int], now: float) -> set[int]:
         """Members that have their memory, as far as is known here."""
@@ -96,6 +109,20 @@ class Planner:
             lane == driver.me or (lane in driver.hellos and driver.hellos[lane].grows)
             for lane, occupant in enumerate(driver.store.members.members.positions)
             if occupant is not None
+        )
+
+    def knows_pairs(self) -> bool:
+        """Whether all members would take a change to two votes, or from them, alike. One that has
+        never begun has no say: it will take the state."""
+        driver = self._driver
+        everyone = driver.store.members.members.everyone
+        if not everyone:  # they are those who founded the cluster
+            return sum([hello.pairs for hello in driver.hellos.values()]) == driver.quorum.total - 1
+        said = {hello.member_id: hello.pairs for hello in driver.hellos.values()}
+        return all(
+            said.get(occupant.id, not occupant.name)
+            for occupant in everyone
+            if occupant is not None and occupant.id != driver.member_id
         )
 
     @property

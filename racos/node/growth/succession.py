@@ -128,7 +128,7 @@ class Succession:
         driver.forget_vow()  # what was found out about earlier lives is of this generation
         table = driver.store.members
         ready = {id_ for id_, _ in self.kept.directories}
-        table.replace(regrouped(table.members, ready, self.kept.informed))
+        table.replace(regrouped(table.members, ready, self.kept.informed, pairs=self.kept.pairs))
         quorum = quorum_of(table.members, driver.quorum)
         generations = self.kept.generations.succeeded(quorum, self._settings.rounds_max)
         voters = {each.id for each in table.members.positions if each is not None}

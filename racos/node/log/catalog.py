@@ -415,6 +415,10 @@ class Catalog:
         """Whether the index has applied every batch that is decided."""
         return not self._decided
 
+    def unsettled(self) -> list[int]:
+        """Positions of decided batches that the index does not name yet."""
+        return [position for _, position in self._decided]
+
     @property
     def loaded(self) -> bool:
         return self._cursor is None

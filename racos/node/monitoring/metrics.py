@@ -92,6 +92,10 @@ class NodeCollector(Collector):
                 "Batches of large values still coded for another number of members, up to 10000.",
                 len(self._node.driver.catalog.older_codes(-1, _OLDER_CODES_MAX)),
             ),
+            "racos_copy_incomplete": (
+                "Whether this is one of two members, and does not hold every large value yet.",
+                int(self._node.driver.copies.is_lacking),
+            ),
             "racos_config_epoch": ("Newest epoch of the configuration.", figures.epoch),
             "racos_reads_locally": (
                 "Whether linearizable reads ask no other member just now (--max-clock-drift).",

@@ -22,6 +22,7 @@ def encode(change: Change | Regroup) -> bytes:
         for id_, directory in change.ready:
             regroup.ready.add(id=id_, directory=directory)
         regroup.informed.extend(change.informed)
+        regroup.pairs = change.pairs
         return batch.SerializeToString()
     command = getattr(batch.commands.add(), _KINDS[change.on])
     command.SetInParent()  # a message of zeros is still there
@@ -37,7 +38,7 @@ def found_in(batch: pb.Batch) -> Change | Regroup | None:
     if kind == "regroup":
         regroup = batch.commands[0].regroup
         ready = tuple([(each.id, each.directory) for each in regroup.ready])
-        return Regroup(regroup.generation, ready, tuple(regroup.informed))
+        return Regroup(regroup.generation, ready, tuple(regroup.informed), regroup.pairs)
     if kind not in _KINDS:
         return None
     command = getattr(batch.commands[0], kind)

@@ -99,6 +99,9 @@ class QueueDurability(Durability):
         super().__init__(quorum)
         self._kept: list[dict[tuple[int, int], Ballot]] = [{} for _ in range(quorum.total)]
 
+    def _losses(self) -> int:
+        return self.quorum.faults
+
     def _keep(self, shelf: Shelf, record: Record) -> None:
         if isinstance(record, Ballot):
             self._kept[self.shelves.index(shelf)][record.slot, record.step] = record

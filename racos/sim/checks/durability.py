@@ -215,9 +215,13 @@ class Durability:
             shown = [bin(mask) for mask in held]
             raise Violation("P-7", f"{what}, but f losses destroy it: holders {shown}")
 
+    def _losses(self) -> int:
+        """Of disks. Two replicas need each other, and are two copies all the same."""
+        return 1 if self.quorum.total == 2 else self.quorum.faults
+
     def _survives(self, held: Sequence[int], coded: bool) -> bool:
         """By counting, not by the production code's cover()."""
-        losses = self.quorum.faults - self._lost.bit_count()
+        losses = self._losses() - self._lost.bit_count()
         need = self.quorum.data if coded else 0
         for kept in combinations(held, max(0, len(held) - losses)):
             fragments = {
