@@ -156,6 +156,10 @@ class Driver:
         if self.succession.end:
             self.replica.end_before(self.succession.end)
         self.silence = silence_of(self.replica, world.vow, self.healer, self._report)
+        self._begin(world, options)
+
+    def _begin(self, world: World, options: Options) -> None:
+        """Apply what the log had, and go on from the state that this leads to."""
         self.values.now = self._clock()
         self._apply()
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)

@@ -393,6 +393,7 @@ class GrowingWorld(World):
         return (
             len(numbers) == 1
             and not (newest.leaving or newest.recoding)
+            and newest.positions.count(None) <= len(newest.positions) % 2
             and sum(each.wants_vote for each in started) < min(2, len(newest.positions))
             and all(machine.known.changes == newest.changes for machine in alive)
             and all(_is_done(machine.driver) for machine in alive)

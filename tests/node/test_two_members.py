@@ -6,7 +6,7 @@ from racos.core.messages import Beat
 from racos.core.quorum import Quorum
 from racos.mvcc.command import Put, Range
 from racos.mvcc.members.commands import MemberJoin
-from racos.node.growth.planner import THIRD_SECONDS
+from racos.node.growth.planner import THIRD_SECONDS, VACANCY_SECONDS
 from racos.node.log.catalog import NAMED_AT_ONCE, Catalog
 from tests.node.growing import Growing
 from tests.node.test_growing import agreed
@@ -72,13 +72,15 @@ def test_each_has_every_value_whole(made):
 
 
 @pytest.mark.parametrize("made", [founded, grown, shrunk])
-def test_a_write_is_answered_only_when_both_have_it(made):
+@pytest.mark.parametrize("apart", [0.0, 1.0])
+def test_a_write_is_answered_only_when_both_have_it(made, apart):
     cluster, _ = made(1)
     assert cluster.run(5.0, are_copies(cluster, 1, 2))
-    cluster.split(1, 2)
     outcome = cluster.submit(1, Put(b"a", b"x" * 5000))
-    assert not cluster.run(1.0, outcome.done)
-    cluster.heal()
+    if apart:
+        cluster.split(1, 2)
+        assert not cluster.run(apart, outcome.done)
+        cluster.heal()
     while not outcome.done():
         cluster.now += 0 if cluster.step() else 0.005
     assert outcome.error is None
@@ -152,6 +154,10 @@ def test_with_a_third_member_each_has_its_own_part_again(made, seconds):
     third = cluster.add(1)
     assert cluster.run(10.0, agreed(cluster, 1, 2, third)), cluster.describe()
     cluster.run(3.0)
+    healed = cluster.driver(1).healer.statistics().healed
+    values |= fill(cluster, 3, 2, b"new")
+    cluster.run(1.0)
+    assert cluster.driver(1).healer.statistics().healed == healed
     assert [held(cluster, id_, values) for id_ in (1, 2, third)] == [{1}] * 3
     assert not any(each.driver.healer.holdings.missing for each in cluster.alive())
     cluster.crash(1)
@@ -240,6 +246,7 @@ def test_three_that_are_left_of_four_go_on_without_one_of_them():
     cluster = Growing(4)
     values = fill(cluster, 5)
     cluster.remove(4, 1)
+    assert not cluster.run(VACANCY_SECONDS - 1, lambda: cluster.driver(1).generation > 0)
     assert cluster.run(5.0, lambda: cluster.driver(1).quorum.total == 3)
     assert cluster.run(5.0, lambda: not cluster.driver(1).store.members.members.recoding)
     cluster.crash(3)

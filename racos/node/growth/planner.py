@@ -31,6 +31,7 @@ BEHIND_WINDOWS: Final = 8
 AGAIN_SECONDS: Final = 5.0  # before the same member proposes it again
 # For a third member that was added with the second: each change codes all large values anew.
 THIRD_SECONDS: Final = 3.0
+VACANCY_SECONDS: Final = 20.0  # likewise for the one that replaces one of an even number
 
 
 class Planner:
@@ -91,7 +92,9 @@ class Planner:
             waiting = [each.occupant.id in ready for each in members.followers if each.wants_vote]
             return THIRD_SECONDS if sum(waiting) == 1 < len(waiting) else 0.0
         before_me = self._driver.live(now) & (1 << self._driver.me) - 1
-        return before_me.bit_count() * TAKE_OVER_SECONDS
+        is_even = len(members.positions) % 2 == 0
+        is_vacancy = is_even and not (members.recoding or members.leaving or ready)
+        return before_me.bit_count() * TAKE_OVER_SECONDS + is_vacancy * VACANCY_SECONDS
 
     def _informed(self, members: Members, ready: Collection[int], now: float) -> set[int]:
         """Members that have their memory, as far as is known here."""
