@@ -1,7 +1,8 @@
 """JSON to messages and back, as etcd maps them: https://protobuf.dev/programming-guides/json.
 
-protobuf's own `json_format` does it, but for two things: etcd ignores only fields it does not know,
-and refuses what is not base64, where `json_format` would store something else than was meant.
+protobuf's own `json_format` reads it, but for two things: etcd ignores only fields it does not
+know, and refuses what is not base64, where `json_format` would store something else than was meant.
+Answers are written here, which is much quicker: etcd's have few types of fields.
 """
 
 from __future__ import annotations
@@ -9,17 +10,20 @@ from __future__ import annotations
 import binascii
 import json
 import re
+from collections.abc import Callable
 from functools import cache
 from typing import Any, Final
 
 from google.protobuf.descriptor import FieldDescriptor
-from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
+from google.protobuf.json_format import ParseDict, ParseError
 from google.protobuf.message import Message
 
 _BASE64: Final = re.compile("[A-Za-z0-9+/]*")
 _SAFE_FOR_URLS: Final = str.maketrans("-_", "+/")  # a second alphabet, taken since etcd 3.6
 _DECODER: Final = json.JSONDecoder()
 _encode: Final = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
+# Written as texts, as not every reader has numbers of 64 bits.
+_LONG: Final = (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_UINT64)
 _BLANKS: Final = " \t\r\n"
 # What Go says of a character that Python's decoder did not expect.
 _UNEXPECTED: Final = {
@@ -55,22 +59,40 @@ def read(text: bytes, kind: type[Message]) -> bytes:
 
 def write(message: bytes, kind: type[Message]) -> bytes:
     """A serialized message as JSON."""
-    fields = MessageToDict(kind.FromString(message), preserving_proto_field_name=True)
-    return dump(fields)
+    return _object(kind.FromString(message)).encode("utf-8", "replace")
 
 
 def dump(value: Any) -> bytes:
     """JSON without blanks."""
-    return _text(value).encode("utf-8", "replace")
+    return _encode(value).encode("utf-8", "replace")
 
 
-def _text(value: Any) -> str:
-    """Made of many small pieces: no other thread runs while the encoder is at work on one."""
-    if isinstance(value, list):
-        return f"[{','.join(map(_text, value))}]"
-    if isinstance(value, dict) and any(isinstance(each, list | dict) for each in value.values()):
-        return f"{{{','.join([f'{_encode(name)}:{_text(each)}' for name, each in value.items()])}}}"
-    return _encode(value)
+def _object(message: Message) -> str:
+    """Made of many small pieces: no other thread runs while an encoder is at work on one."""
+    members = [_writer(field)(value) for field, value in message.ListFields()]
+    return f"{{{','.join(members)}}}"
+
+
+@cache
+def _writer(field: Any) -> Callable[[Any], str]:
+    """Of a member of an object, from the field's value."""
+    name, one = field.name, _value_writer(field)
+    if field.is_repeated:
+        return lambda values: f'"{name}":[{",".join(map(one, values))}]'
+    if field.type in _LONG:
+        return f'"{name}":"{{}}"'.format
+    return lambda value: f'"{name}":{one(value)}'
+
+
+def _value_writer(field: Any) -> Callable[[Any], str]:
+    if field.type == FieldDescriptor.TYPE_MESSAGE:
+        return _object
+    if field.type == FieldDescriptor.TYPE_BYTES:
+        return lambda value: f'"{binascii.b2a_base64(value, newline=False).decode()}"'
+    if field.type == FieldDescriptor.TYPE_ENUM:
+        names = {each.number: each.name for each in field.enum_type.values}
+        return lambda value: _encode(names.get(value, value))
+    return '"{}"'.format if field.type in _LONG else _encode
 
 
 def _known(value: Any, kind: Any) -> dict[str, Any]:

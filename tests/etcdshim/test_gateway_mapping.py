@@ -6,6 +6,7 @@ import json
 import random
 
 import pytest
+from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
 from etcdshim.gateway.mapping import BadJson, read, write
@@ -101,6 +102,38 @@ def test_write() -> None:
     assert write(members.SerializeToString(), pb.MemberListResponse).decode() == (
         '{"members":[{"ID":"1","name":"é","peerURLs":["u"]}]}'
     )
+
+
+def filled(message, chance, depth=0):
+    for field in message.DESCRIPTOR.fields:
+        for _ in range(chance.randint(0, 3 if depth < 4 else 0)):
+            present = getattr(message, field.name)
+            if field.type == field.TYPE_MESSAGE:
+                filled(present.add() if field.is_repeated else present, chance, depth + 1)
+                continue
+            value = chance.choice(
+                {
+                    field.TYPE_BYTES: [b"", chance.randbytes(chance.randint(1, 99))],
+                    field.TYPE_STRING: ["", 'a "b" {c}\\ \n\0 é \u2028 \U0001f600'],
+                    field.TYPE_BOOL: [False, True],
+                    field.TYPE_ENUM: [0, 1, 99],
+                    field.TYPE_INT64: [0, -(2**63), 7],
+                    field.TYPE_UINT64: [0, 2**64 - 1],
+                    field.TYPE_UINT32: [0, 2**32 - 1],
+                }[field.type]
+            )
+            present.append(value) if field.is_repeated else setattr(message, field.name, value)
+    return message
+
+
+@pytest.mark.parametrize("path", METHODS)
+def test_answers_are_written_as_protobuf_would(path):
+    kind, chance = METHODS[path].response, random.Random(path)
+    for _ in range(30):
+        message = filled(kind(), chance)
+        fields = MessageToDict(message, preserving_proto_field_name=True)
+        expected = json.dumps(fields, separators=(",", ":"), ensure_ascii=False)
+        assert write(message.SerializeToString(), kind).decode() == expected
 
 
 def test_every_method_has_a_path() -> None:

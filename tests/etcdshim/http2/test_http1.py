@@ -135,3 +135,23 @@ async def test_a_crash_is_an_internal_error(address: str, caplog: pytest.LogCapt
     answer = await talk(address, b"GET /crash HTTP/1.1\r\nhost: h\r\n\r\n")
     assert answer.startswith(b"HTTP/1.1 500")
     assert "application_failed" in caplog.text
+
+
+async def test_a_client_of_http_1_0_is_answered_once(address):
+    answer = await talk(address, b"GET /a HTTP/1.0\r\nconnection: keep-alive\r\n\r\n" * 2)
+    assert answer.count(b"HTTP/1.1 200") == 1
+    assert b"Connection: close" in answer
+
+
+async def test_a_connection_is_closed_when_it_is_idle_and_not_before(address, monkeypatch):
+    monkeypatch.setattr("etcdshim.http2.http1.IDLE_SECONDS", 0.5)
+    host, _, port = address.rpartition(":")
+    reader, writer = await asyncio.open_connection(host, int(port))
+    for pause in (0.7, 0.0):  # amid the request
+        writer.write(b"POST /a HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\n")
+        await asyncio.sleep(pause)
+        writer.write(b"one")
+        await asyncio.wait_for(reader.readuntil(b"POST /a? one"), PATIENCE)
+    assert await asyncio.wait_for(reader.read(), PATIENCE) == b""
+    writer.close()
+    await writer.wait_closed()
