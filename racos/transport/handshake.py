@@ -39,6 +39,11 @@ _REFUSAL = b"NOPE"
 _QUESTION = b"WHO?"  # of a new member, which has no id yet: and where it is reached
 _ANSWER = b"THEY"
 _REMOVED = "which was removed from this cluster"
+# The flags with which a member founded its cluster found it once more on an empty directory.
+_ALONE = (
+    ". The one that it calls is a cluster by itself: if that has lost its directory, stop it now, "
+    "and see docs/storage.md"
+)
 _START = struct.Struct("<4sI")  # kind, protocol version
 # and: cluster id, sender's member id, receiver's member id, rounds of the window
 _LAYOUT = struct.Struct("<4sIQQQI")
@@ -115,7 +120,8 @@ class Self(NamedTuple):
         if sender in self.removed:
             raise Refused(f"is member {sender:x}, {_REMOVED}")
         if not sender or sender not in self.member_ids or sender == self.member_id:
-            raise Refused(f"is member {sender:x}, which is no peer here")
+            hint = _ALONE if len(self.member_ids) == 1 else ""
+            raise Refused(f"is member {sender:x}, which is no peer here{hint}")
         if frame[:4] != _ALSO:  # that one needs the token of a connection that was let in
             self._check_origin(_told_origin(frame))
         return self.member_ids.index(sender)

@@ -8,7 +8,7 @@ from racos.mvcc.errors import LeaseNotFound
 from racos.mvcc.members.commands import MemberLeave, MemberPromote
 from racos.mvcc.members.errors import TooFewMembers
 from racos.node.peers import wire
-from racos.node.peers.relay_messages import TAG_BYTES, Relayed
+from racos.node.peers.relay_messages import TAG_BYTES, ReadAnswer, ReadAsk, Relayed
 from racos.pb import batch_pb2 as pb
 from tests.node.cluster import Outcome
 from tests.node.growing import Growing
@@ -210,6 +210,20 @@ def test_a_write_that_has_missed_its_generation_is_made_in_the_next():
     cluster.flight.append(frame)
     cluster.run(0.2)
     assert (outcome.get().revision, version(cluster, b"a")) == (2, 1)
+
+
+def test_a_deputy_answers_no_read_that_has_waited_for_the_next_generation():
+    """It would name a place in the old one, below what was written since."""
+    cluster, spare = with_one_more(1)
+    cluster.add(1)
+    old, told = cluster.driver(1), []
+    while not old.succession.end:
+        cluster.now += 0 if cluster.step() else 0.005
+    old.tell = lambda _peer, message: told.append(message)
+    old.deputy.on_message(1, ReadAsk(77), cluster.now)
+    assert cluster.run(3.0, agreed(cluster, 1, spare, 3))
+    cluster.run(0.5)
+    assert 77 not in [each.number for each in told if isinstance(each, ReadAnswer)]
 
 
 def test_it_refuses_nothing_while_it_gets_its_vote():

@@ -328,3 +328,22 @@ def test_learners_stay_who_they_are_when_one_before_them_is_removed(one: LocalCl
             wait_until(partial(is_promoted, id_), "a promotion")
     one.wait_ready(PATIENCE)
     assert one.figure("n1", "racos_voters") == 3
+
+
+def test_a_founder_that_founds_its_cluster_once_more_is_told_so(one: LocalCluster) -> None:
+    """It has lost its directory, and still has the flags of its first day."""
+    first = one.command(one.spec.node("n1"))
+    add(one, 2, PATIENCE)
+    one.kill("n1")
+    shutil.rmtree(one.data_path("n1"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(one, "command", lambda _node: first)
+        one.start("n1")
+    for name in ("n1", "n2"):
+        log = one.log_path(name)
+        wait_until(lambda log=log: "is a cluster by itself" in log.read_text(), "a warning")
+    one.kill("n1")
+    shutil.rmtree(one.data_path("n1"))
+    one.start("n1")
+    one.wait_ready(PATIENCE)
+    assert one.figure("n1", "racos_voters") == 3
