@@ -466,7 +466,7 @@ async def _tell_ready(node: Node, stop: asyncio.Event) -> None:
                     await stop.wait()
         else:
             if not node.driver.votes:
-                log.warning("member.no_vote it holds no copy to count on: see docs/members.md")
+                log.warning("member.no_vote yet, and so no copy to count on: see docs/members.md")
             tell(logging.INFO, "ready to serve client requests")
             notify("READY=1", "STATUS=ready to serve client requests")
             return
