@@ -40,7 +40,7 @@ async def convert(
 
 
 class Answer:
-    """Takes the ASGI events of one gRPC answer and sends those of the JSON answer."""
+    """Takes one gRPC answer, a stream as its ASGI events, and sends those of the JSON answer."""
 
     def __init__(self, method: Method, send: Send) -> None:
         self._method = method
@@ -59,15 +59,18 @@ class Answer:
             text = unquote(fields.get(b"grpc-message", b"").decode("ascii"), errors="replace")
             await self._end(GrpcError(int(fields[b"grpc-status"]), text))
 
+    async def give(self, message: bytes) -> None:
+        """The only answer of a unary call."""
+        result = await convert(write, message, self._method.response)
+        with suppress(OSError):  # the client has left
+            await self._whole(HTTPStatus.OK, result, _FROM_GRPC)
+
     async def refuse(self, error: GrpcError) -> None:
-        """Answer a request that has not become a call."""
+        """Answer a unary call that has failed, or a request that has not become a call."""
         with suppress(OSError):  # the client has left
             await self._whole(*refusal(error))
 
     async def _result(self, result: bytes) -> None:
-        if not self._method.gives_stream:
-            await self._whole(HTTPStatus.OK, result, _FROM_GRPC)
-            return
         await self._begin(HTTPStatus.OK, _FROM_GRPC)
         await self._body(b'{"result":%b}\n' % result, more=True)
 

@@ -8,6 +8,7 @@ count, as for etcd: whoever calls says so with a token.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from http import HTTPStatus
 from typing import Final
 
@@ -16,7 +17,9 @@ from etcdshim.gateway.mapping import BadJson, read
 from etcdshim.gateway.methods import METHODS, Method
 from etcdshim.gateway.splitter import Splitter
 from etcdshim.monitoring.answers import answer
-from etcdshim.rpc.asgi import GrpcApp
+from etcdshim.rpc.asgi import GrpcApp, Unary
+from etcdshim.rpc.local import serve
+from etcdshim.rpc.unary import UnaryCalls
 from etcdshim.rpc.wire import (
     RESOURCE_EXHAUSTED,
     AsgiApp,
@@ -51,6 +54,11 @@ class Gateway:
         self._http = http
         self._limit = grpc.limits.max_request_bytes
 
+    @cached_property
+    def _calls(self) -> UnaryCalls:
+        """Made where the event loop runs."""
+        return UnaryCalls(self._grpc)
+
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         path = scope.get("path", "")
         if path.startswith(_OLD_PREFIX):
@@ -75,8 +83,13 @@ class Gateway:
                 await requests.begin()
                 source = requests.receive
             else:
-                text = await self._body(receive)
-                source = _alone(await convert(read, text, method.request), receive)
+                message = await convert(read, await self._body(receive), method.request)
+                route = self._grpc.routes.get(method.path)
+                if isinstance(route, Unary):
+                    result = await serve(self._calls, method.path, route, headers, message, receive)
+                    await answer.give(result)
+                    return
+                source = _alone(message, receive)
         except _Left:
             return
         except BadJson as error:

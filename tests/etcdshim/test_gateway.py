@@ -242,6 +242,20 @@ async def test_a_client_that_leaves(address: str, app: GrpcApp, path: str, how: 
     assert app.counts.failed[next(reversed(app.counts.started)), 1] == 1
 
 
+async def test_a_call_ends_with_the_task_that_waits_for_it(client: Client, app: GrpcApp) -> None:
+    """As when the server stops."""
+    body = {"name": text("lock")}
+    await ask(client, "/v3/lock/lock", body)
+    events = asyncio.Queue()
+    events.put_nowait({"type": "http.request", "body": json.dumps(body).encode()})
+    scope = {"path": "/v3/lock/lock", "method": "POST", "headers": []}
+    task = asyncio.create_task(app.http(scope, events.get, None))
+    await wait_calls(app, some=True)
+    task.cancel()
+    await wait_calls(app, some=False)
+    assert task.cancelled()
+
+
 async def test_a_reader_that_stops_is_cut(address: str, app: GrpcApp) -> None:
     client, writer = await Client.connect(address), await Client.connect(address)
     client.ask("/v3/watch", {"create_request": {"key": "YQ=="}})
