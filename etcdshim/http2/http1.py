@@ -189,9 +189,8 @@ class Http1Connection(asyncio.Protocol):
         if not self._answer.is_done:  # it was cut short, which its reader must see
             self._transport.abort()
             return False
-        is_last = (
-            self._answer.is_last and self._is_whole
-        )  # earlier could cost the client its answer
+        # To close before all of the request has come could cost the client its answer.
+        is_last = self._answer.is_last and self._is_whole
         if is_last or self._draining or self._awaits_continue:
             self._close()
             return False
