@@ -500,8 +500,14 @@ class Driver:
         """Nothing that was known of a member holds for the next one at its position."""
         self._members = new
         self.is_removed = self.member_id in new.removed
-        for lane, (before, now) in enumerate(zip(old.positions, new.positions, strict=False)):
-            if lane != self.me and (before and before.id) != (now and now.id):
+        places = zip(old.positions or new.positions, new.positions, strict=False)
+        for lane, (before, now) in enumerate(places):
+            if old.positions:
+                is_another = (before and before.id) != (now and now.id)
+            else:  # the founders were written down, and may have been changed at once
+                hello = self.hellos.get(lane)
+                is_another = now is None or (hello is not None and hello.member_id in new.removed)
+            if lane != self.me and is_another:
                 self.hellos.pop(lane, None)
                 self.replica.peers.became_silent(lane)
                 self.proof.comparison.peer_left(lane)
@@ -794,7 +800,7 @@ class Driver:
         self.replica.peers.note_own_whole(self.healer.holdings.whole)
         if self.values.demand.look(now) and self._hello is not None:
             self._greet(self._hello._replace(gathers=self.values.demand.is_high))
-        # The last word of a member that was removed may come late: what it holds is gone with it.
+        # Whatever a member has said that was removed: what it held is gone with it.
         is_full = None not in self.store.members.members.positions
         self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)

@@ -5,7 +5,7 @@ import pytest
 from racos.core.messages import Beat
 from racos.core.quorum import Quorum
 from racos.mvcc.command import Put, Range
-from racos.mvcc.members.commands import MemberJoin
+from racos.mvcc.members.commands import MemberAdd, MemberJoin, MemberLeave, MembersFound
 from racos.node.growth.planner import THIRD_SECONDS, VACANCY_SECONDS
 from racos.node.log.catalog import NAMED_AT_ONCE, Catalog
 from tests.node.growing import Growing
@@ -106,6 +106,38 @@ def test_no_copy_is_dropped_on_the_word_of_the_member_that_has_left():
     driver = cluster.driver(1)
     driver.on_messages(2, [Beat(0, driver.frontier, driver.frontier, 0, back=False)])
     cluster.run(1.0)
+    assert held(cluster, 1, values) == {2}
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_founder_is_forgotten_by_one_that_applies_all_changes_at_once(is_replaced):
+    """The first change writes the table: there is none to compare the new one with."""
+    cluster = Growing(3)
+    fill(cluster, 3)
+    cluster.run(1.0)
+    founders = MembersFound(cluster.members[1].known.positions)
+    for change in (founders, MemberLeave(3), *[MemberAdd(4, ("p4",))] * is_replaced):
+        outcome = cluster.submit(1, change)
+    assert cluster.run(1.0, outcome.done)
+    cluster.run(0.2)
+    for id_ in (1, 2):
+        driver = cluster.driver(id_)
+        assert (list(driver.hellos), driver.replica.peers.wholes[2]) == ([2 - id_], 0)
+
+
+def test_a_copy_is_incomplete_again_until_a_damaged_part_is_healed():
+    cluster, values = founded(1)
+    assert cluster.run(5.0, are_copies(cluster, 1, 2))
+    for id_ in (1, 2):
+        cluster.crash(id_)
+    cluster.start(1)  # nothing is in its memory now
+    driver = cluster.driver(1)
+    assert cluster.run(1.0, lambda: not driver.copies.is_lacking)
+    value = driver.store.range(Range(b"old/0")).kvs[0].value
+    driver.catalog.drop_fragment(driver.catalog.generations.position(value.round, value.lane), 1)
+    assert cluster.run(1.0, lambda: driver.copies.is_lacking)
+    cluster.start(2)
+    assert cluster.run(8.0, are_copies(cluster, 1, 2))
     assert held(cluster, 1, values) == {2}
 
 

@@ -22,14 +22,21 @@ if TYPE_CHECKING:
 class Copies:
     """One per driver. `can_spare`: whether quota and disk have room for so many bytes."""
 
-    __slots__ = ("_can_spare", "_cursor", "_driver", "_has_warned", "is_lacking")
+    __slots__ = ("_can_spare", "_cursor", "_driver", "_has_warned")
 
     def __init__(self, driver: Driver, can_spare: Callable[[int], bool]) -> None:
         self._driver = driver
         self._can_spare = can_spare
         self._cursor: bytes | None = None  # entries of the index from here on are to be looked at
         self._has_warned = False
-        self.is_lacking = self._is_pair()  # one of two, and not known to have every value yet
+
+    @property
+    def is_lacking(self) -> bool:
+        """Whether this is one of two members, and not known to have every value."""
+        driver = self._driver
+        holdings = driver.healer.holdings
+        is_open = not holdings.copy or self.active or not driver.recoder.is_done
+        return self._is_pair() and (is_open or bool(holdings.missing))
 
     @property
     def active(self) -> bool:
@@ -40,19 +47,14 @@ class Copies:
         driver = self._driver
         holdings = driver.healer.holdings
         if not self._is_pair():
-            holdings.copy, self._cursor = 0, None
-            self.is_lacking = self._has_warned = False
+            holdings.copy, self._cursor, self._has_warned = 0, None, False
         elif not holdings.copy:
-            self.is_lacking = True
             if driver.catalog.loaded and self._has_room():
                 self._begin()
-        elif self._cursor is not None:
-            if not driver.healer.queue:
-                found, self._cursor = driver.catalog.named(self._cursor)
-                for position, entry in found:
-                    driver.healer.found(position, entry.held)
-        elif self.is_lacking and not holdings.missing and driver.recoder.is_done:
-            self.is_lacking = False
+        elif self._cursor is not None and not driver.healer.queue:
+            found, self._cursor = driver.catalog.named(self._cursor)
+            for position, entry in found:
+                driver.healer.found(position, entry.held)
 
     def _is_pair(self) -> bool:
         driver = self._driver
