@@ -50,6 +50,7 @@ from racos.pb import backup_pb2 as pb
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IdentityError, read_identity
 from racos.storage.log import Log
+from racos.storage.vow import read_vow
 from tests.backup.files import backup, save, sealed, settle, written
 from tests.node.cluster import Port
 
@@ -506,3 +507,11 @@ async def test_a_store_that_was_compacted_at_zero(tmp_path):
     restored(save(tmp_path / "backup.db", await backup(store)), config)
     new = start(config).store
     assert (new.compact_revision, history(new)) == (0, history(store))
+
+
+def test_one_of_two_has_to_meet_the_other_first(path: Path, tmp_path: Path) -> None:
+    """The other may have gone on since the backup, with a member in this place."""
+    config = config_of(NAMES[0], tmp_path / "member", NAMES[:2])
+    restored(path, config)
+    vow = read_vow(OsDisk(config.data_dir / LOG_FOLDER))
+    assert (vow.fresh, vow.kept) == (True, False)

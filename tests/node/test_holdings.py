@@ -90,3 +90,11 @@ def test_a_dead_batch_is_neither_healed_nor_pruned_whatever_is_still_found_of_it
     assert not holdings.missing
     assert not holdings.surplus
     assert holdings.whole == 100
+
+
+def test_a_copy_is_still_missing_when_the_silence_ends() -> None:
+    """As in two members that were restored, each with its own fragment."""
+    holdings = books(Held(p3=0b110, p5=0b010))
+    holdings.copy = 0b110
+    holdings.narrow(())
+    assert list(holdings.missing) == [5]

@@ -78,9 +78,20 @@ def test_a_head_that_comes_again_means_what_it_would_the_first_time(seed):
         assert by_us(filter(None, parts)) == by_h11(sent), sent
 
 
-def test_h11_is_asked_once_for_heads_that_differ_in_their_length(monkeypatch):
+@pytest.fixture
+def made(monkeypatch):
+    """One entry for each head that h11 reads."""
     made, connection = [], h11.Connection
     monkeypatch.setattr(h11, "Connection", lambda *a, **k: made.append(1) or connection(*a, **k))
+    return made
+
+
+def test_not_every_head_is_kept(made):
+    heads = [b"POST /%d HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n" % i for i in range(100)]
+    assert len(by_us([*heads, heads[0]])) == len(made) == 101
+
+
+def test_h11_is_asked_once_for_heads_that_differ_in_their_length(made):
     assert len(by_us([HEADS[0] % size + bytes(size) for size in range(50)])) == 50
     assert len(made) == 1
 
@@ -117,3 +128,9 @@ def test_a_header_stays_one(header):
 def test_a_body_is_as_long_as_its_head_says(body):
     with pytest.raises(ValueError, match="not as long"):
         Answer(200, [(b"content-length", b"3")]).body(body, is_all=True)
+
+
+@pytest.mark.parametrize("status", [204, 304])
+def test_some_answers_have_no_body(status):
+    answer = Answer(status, [])
+    assert (answer.head.count(b"\r\n"), answer.body(b"x", is_all=True)) == (2, b"")
