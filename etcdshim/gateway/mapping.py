@@ -79,8 +79,6 @@ def _writer(field: Any) -> Callable[[Any], str]:
     name, one = field.name, _value_writer(field)
     if field.is_repeated:
         return lambda values: f'"{name}":[{",".join(map(one, values))}]'
-    if field.type in _LONG:
-        return f'"{name}":"{{}}"'.format
     return lambda value: f'"{name}":{one(value)}'
 
 

@@ -144,7 +144,7 @@ class Driver:
         self.generation = NOWHERE if options.is_new else generations.newest.number
         self.guests = Guests(self, generations, self._clock)
         self.planner = Planner(self, settings)
-        self.relay = None if self.votes else Relay(self, settings, options.member_id)
+        self.relay = None if self.votes else Relay(self, settings)
         self.deputy = Deputy(self, settings, self._encoder)
         self._hello = hello and hello._replace(life=self.deputy.life)
         self.tell = self._outbound.tell

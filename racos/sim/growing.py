@@ -267,10 +267,9 @@ class GrowingWorld(World):
             driver = machine.driver
             if driver is not None and _speaks(driver) and machine.member_id != id_:
                 number = machine.peer(id_)
-                live = driver.taking_part(machine.clock()) & ~(0 if number is None else 1 << number)
-                is_pair = (
-                    driver.quorum.total == driver.taking_part(machine.clock()).bit_count() == 2
-                )
+                there = driver.taking_part(machine.clock())
+                live = there & ~(0 if number is None else 1 << number)
+                is_pair = driver.quorum.total == there.bit_count() == 2
                 if is_pair or live.bit_count() >= driver.quorum.answers:
                     return True
         return False

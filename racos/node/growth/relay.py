@@ -44,21 +44,19 @@ class Relay:
         "_count",
         "_deputy",
         "_driver",
-        "_member_id",
         "_paused_until",
         "_seed",
         "_sent",
     )
 
-    def __init__(self, driver: Driver, settings: Settings, member_id: int) -> None:
+    def __init__(self, driver: Driver, settings: Settings) -> None:
         self._driver = driver
-        self._member_id = member_id
         # With the secret, so that no client can end a value with somebody's tag.
-        life = settings.secret, member_id, driver.generation, settings.incarnation
+        life = settings.secret, driver.member_id, driver.generation, settings.incarnation
         self._seed = b"%b/%d/%d/%d/" % life
         self._count = 0
         self._sent: dict[bytes, _Sent] = {}  # by tag
-        self._deputy = member_id % settings.quorum.total
+        self._deputy = driver.member_id % settings.quorum.total
         self._paused_until = -inf
 
     def __bool__(self) -> bool:
@@ -69,7 +67,7 @@ class Relay:
     def serves(self) -> bool:
         """Whether writes and reads are taken: not by a learner, by one that leaves, or before the
         state is here that says which it is; nor if all voters are of versions without deputies."""
-        driver, id_ = self._driver, self._member_id
+        driver, id_ = self._driver, self._driver.member_id
         table = driver.store.members.members
         if driver.succession.is_closing and any(
             each and each.id == id_ for each in table.positions
