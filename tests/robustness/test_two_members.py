@@ -146,16 +146,19 @@ def test_a_disk_that_fills_up_during_the_copying_loses_nothing():
 def test_a_corrupt_byte_is_named_and_healed_from_the_other_member():
     with LocalCluster(2) as cluster:
         values = put_large(cluster, 3, 9000)
+        assert values_at(cluster, "n2", [b"0"])  # so it has logged them all
         with open(cluster.data_path("n2") / LOG / FIRST, "r+b", buffering=0) as file:
-            # In both parts: one of the two may come from the other member before the disk answers.
-            logged, part = file.read(1 << 20), values[b"1"][:4500]
-            for start in (logged.index(part), logged.rindex(part)):
-                os.pwrite(file.fileno(), b"?", start + 100)
+            os.pwrite(file.fileno(), b"?", file.read(1 << 20).index(values[b"1"][:4500]) + 100)
         # Members have 64 MiB of values in memory: only what came before is read from the disk.
         with channel(cluster.endpoint("n1")) as opened:
             for number in range(100):
                 Client(opened).put(key=b"later/%d" % number, value=os.urandom(1 << 20))
-        assert values_at(cluster, "n2", values) == values
+        with channel(cluster.endpoint("n2")) as opened:
+            cluster.pause("n1")  # or its parts may come before the disk has answered
+            get = KVStub(opened).Range.future(pb.RangeRequest(key=b"1", serializable=True))
+            wait_until(lambda: named(cluster, "n2"), "a line about the damage", 4)
+            cluster.resume("n1")
+            assert get.result(PATIENCE).kvs[0].value == values[b"1"]
         wait_until(lambda: cluster.figure("n2", "racos_fragments_healed_total"), "the healing")
-        assert named(cluster, "n2") in (1, 2)
+        assert named(cluster, "n2") == 1
         wait_until(lambda: cluster.figure("n2", "racos_copy_incomplete") == 0, "a whole copy")
