@@ -192,6 +192,9 @@ class Backend(Protocol):
     def without_growth(self, leaving: int) -> Sequence[str]:
         """Likewise of changes of the number of members with a vote."""
 
+    def without_pairs(self) -> Sequence[str]:
+        """Of two members that both answer, the other if it does not know how two become one."""
+
     def may_vote(self, id_: int) -> bool:
         """Whether a member without a vote has caught up with the others."""
 

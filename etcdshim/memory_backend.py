@@ -220,6 +220,9 @@ class MemoryBackend:
     def without_growth(self, _leaving: int) -> Sequence[str]:
         return ()
 
+    def without_pairs(self) -> Sequence[str]:
+        return ()
+
     def may_vote(self, _id: int) -> bool:
         return False
 

@@ -125,6 +125,7 @@ class NodeBackend:
         self.may_leave: Callable[[int], bool] = node.may_leave
         self.has_successor: Callable[[int], bool] = node.has_successor
         self.without_growth: Callable[[int], Sequence[str]] = node.without_growth
+        self.without_pairs: Callable[[], Sequence[str]] = node.without_pairs
         self.may_vote: Callable[[int], bool] = node.may_vote
         self.is_under_way: Callable[[], bool] = node.is_under_way
         self.new_member_id: Callable[[Iterable[str]], int] = node.new_member_id

@@ -83,7 +83,7 @@ class ClusterService:
         check_call(call, self._backend)
         await self._access.demand(call, Guard.check_root)
         if not await self._until(lambda: self._is_dispensable(request.ID), HEAR_SECONDS):
-            raise self._why_needed(request.ID).error()
+            raise self._why_needed(request.ID)
         try:
             await self._remove(request.ID, call)
         except GrpcError:
@@ -138,11 +138,14 @@ class ClusterService:
     def _is_dispensable(self, id_: int) -> bool:
         return self._backend.may_leave(id_) or self._backend.has_successor(id_)
 
-    def _why_needed(self, id_: int) -> Refusal:
+    def _why_needed(self, id_: int) -> GrpcError:
         """As etcd tells them apart: the others have never started, or they are down."""
+        if earlier := self._backend.without_pairs():
+            return without_members(earlier)
         stay = [each for each in self._backend.members() if each.id != id_ and not each.is_learner]
         started = sum(bool(each.name) for each in stay)
-        return Refusal.UNHEALTHY if started > len(stay) // 2 else Refusal.TOO_FEW_MEMBERS
+        refusal = Refusal.UNHEALTHY if started > len(stay) // 2 else Refusal.TOO_FEW_MEMBERS
+        return refusal.error()
 
     async def _barrier(self) -> None:
         """From here on, this member knows of every change that was answered before."""

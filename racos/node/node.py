@@ -809,6 +809,16 @@ class Node:
             and not (lane in hellos and hellos[lane].grows)
         ]
 
+    def without_pairs(self) -> list[str]:
+        """Of two members that both answer, the other if it does not know how two become one."""
+        if not self._is_pair(self.driver.taking_part(self._loop.time())):
+            return []
+        hellos, members = self.driver.hellos, enumerate(self.identity.members)
+        return [each.name for lane, each in members if lane in hellos and not hellos[lane].pairs]
+
+    def _is_pair(self, live: int) -> bool:
+        return self.driver.quorum.total == live.bit_count() == 2
+
     def is_learner(self, lane: int) -> bool:
         """Whether that member has no vote and waits for none, so that it takes no writes."""
         identity, table = self.identity, self.driver.store.members.members
@@ -823,7 +833,7 @@ class Node:
         live = self.driver.taking_part(self._loop.time())
         others = [lane for lane in bits(live) if self.identity.members[lane].id != id_]
         stay = [each for each in table.positions if each and each.id not in (id_, *table.leaving)]
-        if self.driver.quorum.total == live.bit_count() == 2 and len(others) == 1:
+        if self._is_pair(live) and len(others) == 1:
             return self.driver.planner.knows_pairs()  # both decide that there will be one voter
         if None in table.positions and len(stay) % 2 and not self.without_growth(id_):
             return len(others) > len(stay) // 2  # there will be fewer voters

@@ -169,6 +169,14 @@ def test_members_that_know_less_shorthand_work_beside_new_ones(tmp_path):
             assert "bad_frame" not in cluster.log_path(name).read_text()
 
 
+def assert_that_nobody_is_removed(cluster, why):
+    with channel(cluster.endpoint("n1")) as open_channel:
+        stub = ClusterStub(open_channel)
+        members = stub.MemberList(pb.MemberListRequest(), timeout=PATIENCE).members
+        calls = [stub.MemberRemove.future(pb.MemberRemoveRequest(ID=each.ID)) for each in members]
+        assert [why in call.exception(PATIENCE).details() for call in calls] == [True, True]
+
+
 def test_two_members_of_the_first_version_become_two_copies(first_version):
     """That gave each of them half of every large value."""
     written = 0
@@ -184,6 +192,8 @@ def test_two_members_of_the_first_version_become_two_copies(first_version):
             cluster.new.add(name)
             cluster.start(name)
             cluster.wait_ready()
+            if name == "n1":
+                assert_that_nobody_is_removed(cluster, "n2 did not say so yet")
         make_two(cluster)
         for name in cluster.names:
             cluster.kill(name)
