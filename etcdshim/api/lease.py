@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -14,7 +15,8 @@ from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.rpc.asgi import Call, Stream
+from etcdshim.rpc.asgi import Call, GrpcError, Stream
+from etcdshim.rpc.duplex import Duplex
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.command import LeaseEndResult, LeaseGrant, LeaseGrantResult, LeaseRevoke
@@ -27,7 +29,7 @@ _MISSING = -1  # the TTL of a lease that does not exist
 class LeaseService:
     """See etcd's Lease API. Times are whole seconds there."""
 
-    __slots__ = ("_access", "_backend", "_headers", "_limits", "_quota", "_streams")
+    __slots__ = ("_access", "_backend", "_headers", "_is_closed", "_limits", "_quota", "_streams")
 
     def __init__(self, backend: Backend, limits: Limits, headers: Headers, access: Access) -> None:
         self._access = access
@@ -36,6 +38,7 @@ class LeaseService:
         self._headers = headers
         self._quota = Quota(backend)
         self._streams: set[_KeepAliveStream] = set()
+        self._is_closed = False
 
     async def grant(self, request: pb.LeaseGrantRequest, call: Call) -> pb.LeaseGrantResponse:
         check_call(call, self._backend)
@@ -105,7 +108,7 @@ class LeaseService:
 
     async def keep_alive(self, stream: Stream) -> None:
         """Serve one stream until its client closes it."""
-        check_call(stream, self._backend)
+        self._check_stream(stream)
         session = _KeepAliveStream(stream, self._backend, self._limits, self._headers, self._access)
         self._streams.add(session)
         try:
@@ -113,8 +116,33 @@ class LeaseService:
         finally:
             self._streams.discard(session)
 
+    def first_keep_alive(
+        self,
+        request: pb.LeaseKeepAliveRequest,
+        call: Call,
+        answer: Callable[[bytes | None], None],
+    ) -> None:
+        """See `Streaming.first`. What may be refused, or fails, is left to `keep_alive`."""
+        self._check_stream(call)
+        if not _is_allowed(self._access, call, request.ID):
+            answer(None)
+            return
+        id_, header = request.ID, self._headers.now()
+
+        def told(ttl: asyncio.Future[int]) -> None:
+            has_failed = ttl.cancelled() or ttl.exception() is not None
+            answer(None if has_failed else _renewed(id_, header, ttl))
+
+        self._backend.keep_alive(id_).add_done_callback(told)
+
+    def _check_stream(self, call: Call) -> None:
+        check_call(call, self._backend)
+        if self._is_closed:
+            raise Refusal.STOPPED.error()
+
     def close(self) -> None:
-        """End all streams with `etcdserver: server stopped`."""
+        """End all streams with `etcdserver: server stopped`, and refuse new ones."""
+        self._is_closed = True
         for session in tuple(self._streams):
             session.close()
 
@@ -127,6 +155,15 @@ class LeaseService:
 
 def _may_renew(id_: int, guard: Guard, caller: Caller) -> None:
     guard.check_lease(id_, caller)
+
+
+def _is_allowed(access: Access, call: Call, id_: int) -> bool:
+    """Whether it is known here that the caller may keep that lease alive."""
+    return not access.gate.accounts.enabled or access.passes(call, partial(_may_renew, id_))
+
+
+def _renewed(id_: int, header: bytes, ttl: asyncio.Future[int]) -> bytes:
+    return header + pb.LeaseKeepAliveResponse(ID=id_, TTL=ttl.result()).SerializeToString()
 
 
 class _Asked(NamedTuple):
@@ -154,19 +191,18 @@ class _KeepAliveStream:
         self._waiting_max = limits.lease_stream_waiting
         self._asked: deque[_Asked] = deque()
         self._room = asyncio.Event()  # set again and again, for whoever waits for some
-        self._work = asyncio.Event()  # answers that could not leave at once, or the end
-        self._half_closed = False
+        self._duplex = Duplex()  # woken for answers that could not leave at once, and for the end
+        self._half_closed = False  # or a request was refused:
+        self._refusal: GrpcError | None = None
         self._end: BaseException | None = None
 
     async def run(self) -> None:
-        """Raises GrpcError when the backend fails or the service closes."""
+        """Raises GrpcError when the backend fails or the service closes; for a request that is
+        refused, once those before it are answered."""
         try:
-            async with asyncio.TaskGroup() as tasks:
-                reading = tasks.create_task(self._read_requests())
-                await self._write_answers()
-                reading.cancel()
-        except ExceptionGroup as group:
-            raise group.exceptions[0] from None
+            await self._duplex.run(self._read_requests, self._write_answers)
+            if self._refusal is not None:
+                raise self._refusal
         finally:
             for asked in self._asked:  # nobody is left to tell
                 if not asked.ttl.cancel() and not asked.ttl.cancelled():
@@ -175,27 +211,28 @@ class _KeepAliveStream:
 
     def close(self) -> None:
         self._end = Refusal.STOPPED.error()
-        self._work.set()
+        self._duplex.wake()
 
     async def _read_requests(self) -> None:
         self._stream.on_request = self._serve_now
-        while (request := await self._stream.receive()) is not None:
-            assert isinstance(request, pb.LeaseKeepAliveRequest)
-            if self._access.gate.accounts.enabled:
-                await self._access.demand(self._stream, partial(_may_renew, request.ID))
-            while len(self._asked) >= self._waiting_max:
-                self._room.clear()
-                await self._room.wait()
-            self._serve(request.ID)
+        try:
+            while (request := await self._stream.receive()) is not None:
+                assert isinstance(request, pb.LeaseKeepAliveRequest)
+                if self._access.gate.accounts.enabled:
+                    await self._access.demand(self._stream, partial(_may_renew, request.ID))
+                while len(self._asked) >= self._waiting_max:
+                    self._room.clear()
+                    await self._room.wait()
+                self._serve(request.ID)
+        except GrpcError as refusal:
+            self._refusal = refusal
         self._half_closed = True
-        self._work.set()
 
     def _serve_now(self, request: pb.LeaseKeepAliveRequest) -> bool:
         """Serve a request, unless it has to wait."""
         if len(self._asked) >= self._waiting_max:
             return False
-        is_asked = self._access.gate.accounts.enabled
-        if is_asked and not self._access.passes(self._stream, partial(_may_renew, request.ID)):
+        if not _is_allowed(self._access, self._stream, request.ID):
             return False
         self._serve(request.ID)
         return True
@@ -207,26 +244,25 @@ class _KeepAliveStream:
 
     def _told(self, _ttl: asyncio.Future[int]) -> None:
         """One was answered: send what is next, unless the writing task is at it."""
-        if self._work.is_set():
+        if self._duplex.is_awake:
             return
         while self._is_next_answered():
-            if not self._stream.send_now(self._answer()):
-                self._work.set()
+            if not self._stream.send_now(_renewed(*self._asked[0])):
+                self._duplex.wake()
                 return
             self._sent()
 
     async def _write_answers(self) -> None:
         while True:
-            if self._end is not None:
-                raise self._end
             if self._is_next_answered():
-                await self._stream.send(self._answer())
+                await self._stream.send(_renewed(*self._asked[0]))
                 self._sent()
+            elif self._end is not None:
+                raise self._end
             elif self._half_closed and not self._asked:
                 return
             else:
-                self._work.clear()
-                await self._work.wait()
+                await self._duplex.rest()
 
     def _is_next_answered(self) -> bool:
         """Whether the first keep-alive has its answer. One that failed ends the stream."""
@@ -237,16 +273,11 @@ class _KeepAliveStream:
         if failure is None:
             return True
         self._end = translate(failure) if isinstance(failure, BackendFailure) else failure
-        self._work.set()
+        self._duplex.wake()
         return False
-
-    def _answer(self) -> bytes:
-        asked = self._asked[0]
-        answer = pb.LeaseKeepAliveResponse(ID=asked.id, TTL=asked.ttl.result())
-        return asked.header + answer.SerializeToString()
 
     def _sent(self) -> None:
         self._asked.popleft()
         self._room.set()
         if self._half_closed and not self._asked:
-            self._work.set()
+            self._duplex.wake()

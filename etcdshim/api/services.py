@@ -86,6 +86,7 @@ class Services:
     def routes(self) -> dict[str, Unary | Streaming]:
         """The handler of each path, such as `/etcdserverpb.KV/Put`."""
         unary, streaming = self._unary_handlers(), self._stream_handlers()
+        first = {"/etcdserverpb.Lease/LeaseKeepAlive": self._lease.first_keep_alive}
         table: dict[str, Unary | Streaming] = {}
         for service in SERVICES:
             for method in service.methods:
@@ -93,7 +94,7 @@ class Services:
                 request: type[Message] = GetMessageClass(method.input_type)
                 if method.client_streaming or method.server_streaming:
                     handler = self._require_leader.guard(streaming[path])
-                    table[path] = Streaming(request, handler)
+                    table[path] = Streaming(request, handler, first.get(path))
                 else:
                     decoder = _DECODERS.get(path, request)
                     plain, burst = self._plain.get(path, PlainRoute())

@@ -130,6 +130,8 @@ class Serving(NamedTuple):
     window: int  # bytes a client may send on a stream before anyone reads them
     closed: Callable[[Connection], None]
     traffic: Traffic = Traffic()
+    # May take a new stream, and has to start it then unless it finishes it; says whether it did.
+    prelude: Callable[[Head, HttpStream], bool] | None = None
 
 
 class _Body:
@@ -148,6 +150,7 @@ class Connection(asyncio.Protocol):
 
     def __init__(self, serving: Serving) -> None:
         self._serving = serving
+        self.asgi = serving.asgi
         self.out = Outgoing(serving.traffic)
         self._heads = Heads()
         self._requests: dict[int, Head | _Body] = {}  # unary, not whole yet
@@ -409,14 +412,19 @@ class Connection(asyncio.Protocol):
         if self._streams_left() <= 0:
             self.out.send(reset(stream, REFUSED_STREAM))
         elif head.route is None:
-            self._streams[stream] = HttpStream(self, stream, head, self._serving.window)
-            self._streams[stream].start(self._serving.asgi, self._addresses())
-            if flags & END_STREAM:
-                self._streams[stream].feed(b"", ends=True)
+            self._open(head, stream, ends=bool(flags & END_STREAM))
         elif flags & END_STREAM:
             self.begin(head, [], stream)
         else:
             self._requests[stream] = head
+
+    def _open(self, head: Head, stream: int, *, ends: bool) -> None:
+        request = self._streams[stream] = HttpStream(self, stream, head, self._serving.window)
+        prelude = self._serving.prelude
+        if prelude is None or not prelude(head, request):
+            request.start()
+        if ends:
+            request.feed(b"", ends=True)
 
     def _trailers(self, stream: int, flags: int, block: bytes) -> None:
         if not stream & 1:
@@ -477,6 +485,10 @@ class Connection(asyncio.Protocol):
     def _reset(self, stream: int, payload: bytes) -> None:
         if stream == 0 or stream > self._last_stream or len(payload) != 4:
             raise ProtocolError("RST_STREAM of a wrong shape")
+        self._drop(stream, "the client has left")
+
+    def _drop(self, stream: int, why: str) -> None:
+        """A stream was reset, by either side: whoever serves it stops."""
         self._requests.pop(stream, None)
         running = self._running.pop(stream, None)
         if running is not None:
@@ -484,7 +496,7 @@ class Connection(asyncio.Protocol):
         request = self._streams.get(stream)
         if request is not None:
             request.depart()
-        self.ended(stream, ConnectionResetError("the client has left"))
+        self.ended(stream, ConnectionResetError(why))
 
     def _settings(self, stream: int, flags: int, payload: bytes) -> None:
         if stream != 0 or (flags & ACK and payload):
@@ -547,12 +559,8 @@ class Connection(asyncio.Protocol):
 
     def cut(self, stream: int, code: int) -> None:
         """Reset a stream."""
-        running = self._running.pop(stream, None)
-        if running is not None:
-            _one(running, stream).depart()
-        self._requests.pop(stream, None)
         self.out.send(reset(stream, code))
-        self.ended(stream, ConnectionResetError("the stream was reset"))
+        self._drop(stream, "the stream was reset")
 
     def ended(self, stream: int, error: Exception | None = None) -> None:
         """An ASGI request is over."""
@@ -612,7 +620,7 @@ class Connection(asyncio.Protocol):
             or self.out.has_flow(stream)
         )
 
-    def _addresses(self) -> tuple[Any, Any]:
+    def addresses(self) -> tuple[Any, Any]:
         transport = self.out.transport
         assert transport is not None
         return transport.get_extra_info("peername"), transport.get_extra_info("sockname")

@@ -57,6 +57,12 @@ class Head:
         self.timeout = self.headers.pop(_TIMEOUT, None)
         self.route: Any = None
 
+    def take_over(self, known: Head) -> None:
+        """The rest of a head that differs from this one in its timeout alone."""
+        assert self.timeout is not None
+        self._pseudo, self.method, self.path = known._pseudo, known.method, known.path
+        self.fields = [(_TIMEOUT, self.timeout) if f[0] == _TIMEOUT else f for f in known.fields]
+
     def scope(self, client: Any, server: Any, scheme: str = "http") -> dict[str, Any]:
         """The ASGI scope of a request with this head. `scheme` is the connection's: what clients
         say of it proves nothing."""
@@ -89,7 +95,7 @@ def scheme_of(transport: BaseTransport) -> str:
 class Heads:
     """The heads of one connection's requests.
 
-    Those of unary calls are known again with another timeout, unless that enters the dynamic table.
+    They are known again with another timeout, unless that enters the dynamic table.
     """
 
     def __init__(self) -> None:
@@ -130,7 +136,7 @@ class Heads:
         return head
 
     def timed(self, block: bytes) -> Head | None:
-        """The head of a unary call that is known but for its timeout. Nothing changes by that."""
+        """A head that is known but for its timeout. Nothing changes by that."""
         if not self._timed:
             return None
         parts = _cut_short(block) if len(block) <= _SHORT_BYTES_MAX else _cut_timeout(block)
@@ -138,10 +144,12 @@ class Heads:
             return None
         before, timeout, after = parts
         known = self._timed.get((before, after))
-        if known is None or known.route is None:
+        if known is None:
             return None
         head = _new(Head)
         head.headers, head.route, head.timeout = known.headers, known.route, timeout
+        if known.route is None:  # no unary call: all of it will be wanted
+            head.take_over(known)
         return head
 
     def skip(self, block: bytes) -> None:

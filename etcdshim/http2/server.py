@@ -11,7 +11,9 @@ from typing import Any, Final, cast
 
 from etcdshim.http2.connection import Calls, Connection, Serving
 from etcdshim.http2.frames import PREFACE
+from etcdshim.http2.head import Head
 from etcdshim.http2.http1 import Http1Connection
+from etcdshim.http2.stream import HttpStream
 from etcdshim.rpc.counts import Traffic
 
 _log = logging.getLogger("etcdshim.http2")
@@ -35,12 +37,13 @@ class Server:
         streams_max: int,
         descriptors: int = 2**31,
         traffic: Traffic | None = None,
+        prelude: Callable[[Head, HttpStream], bool] | None = None,
     ) -> None:
         """`window`: bytes a client may send on one stream before anyone reads them. Connections
         that would have a file descriptor from `descriptors` on are refused."""
         self._asgi = asgi
         self._serving = Serving(
-            asgi, calls, streams_max, window, self._closed, traffic or Traffic()
+            asgi, calls, streams_max, window, self._closed, traffic or Traffic(), prelude
         )
         self._connections: set[Connection | Http1Connection | _Opening] = set()
         self._servers: list[asyncio.Server] = []

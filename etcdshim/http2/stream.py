@@ -10,7 +10,8 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from etcdshim.http2.frames import (
     DATA,
@@ -25,7 +26,7 @@ from etcdshim.http2.frames import (
     window_update,
 )
 from etcdshim.http2.head import Head
-from etcdshim.http2.hpack import encode
+from etcdshim.http2.hpack import Field, encode
 
 if TYPE_CHECKING:
     from etcdshim.http2.connection import Connection
@@ -33,6 +34,18 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 DIRECT: Final = "racos.direct"  # the extension's name
+_STATUS_OK: Final = (b":status", b"200")
+
+
+class Sink(Protocol):
+    """Who takes a request as it comes."""
+
+    def take(self, body: bytes, ends: bool, /) -> bool:
+        """A part, and whether it is the last. False: it has the part, but has to go on with it in a
+        task, which asks ASGI's `receive` from then on."""
+
+    def depart(self) -> None:
+        """The client has left."""
 
 
 class HttpStream:
@@ -42,23 +55,26 @@ class HttpStream:
         self._connection = connection
         self._number = number
         self._head = head
+        self.common_name = connection.common_name
         self._window = window  # bytes the client may still send
         self._refill = window // 2
         self._credit = 0  # bytes read by the application and not given back to the client yet
-        self._events: deque[tuple[bytes, bool, int]] = deque()  # body, ends, bytes of window
+        self.unread: deque[tuple[bytes, bool, int]] = deque()  # body, ends, bytes of window
         self._waiter: asyncio.Future[None] | None = None
         self._task: asyncio.Task[None] | None = None
         self._received_end = False
         self._started = False  # the response's head was sent
         self._has_trailers = False
         self._over = False  # the response has ended
-        self._departed = False
-        # Takes parts of the request (and whether they end it) while the application waits for some.
-        # False: it has the part, but is to be woken to go on with it.
-        self.sink: Callable[[bytes, bool], bool] | None = None
+        self.has_departed = False
+        self._sink: Sink | None = None
+        self._is_diverted = False  # the sink has taken all so far, and nobody asks `receive`
+        # For whoever serves it before the application starts: more is unread, or the client left.
+        self.on_change: Callable[[], None] | None = None
 
-    def start(self, asgi: Any, addresses: tuple[Any, Any]) -> None:
-        self._task = asyncio.get_running_loop().create_task(self._run(asgi, addresses))
+    def start(self) -> None:
+        """Have the application serve it, from what is unread on."""
+        self._task = asyncio.get_running_loop().create_task(self._run())
 
     # The client's side.
 
@@ -67,23 +83,28 @@ class HttpStream:
         self._window -= size
         if self._window < 0:
             self._connection.cut(self._number, FLOW_CONTROL_ERROR)
-            self.depart()
             return
         if self._received_end:
             return
         self._received_end = ends
+        self._hand_on(body, ends, size)
+
+    def _hand_on(self, body: bytes, ends: bool, size: int) -> None:
         waiter = self._waiter
-        if self.sink is not None and waiter is not None and not waiter.done():
-            if self.sink(body, ends):
+        is_awaited = self._is_diverted or (waiter is not None and not waiter.done())
+        if self._sink is not None and is_awaited:
+            if self._sink.take(body, ends):
                 self._give_back(size)
                 return
-            body = b""
-        self._events.append((body, ends, size))
+            body, self._is_diverted = b"", False
+        self.unread.append((body, ends, size))
         self._wake()
 
     def depart(self) -> None:
         """The client has left, or reset the stream."""
-        self._departed = True
+        self.has_departed = True
+        if self._sink is not None:
+            self._sink.depart()
         self._wake()
 
     def abandon(self) -> None:
@@ -91,20 +112,47 @@ class HttpStream:
         if self._task is not None:
             self._task.cancel()
 
+    # Before the application starts.
+
+    def begin(self, fields: tuple[Field, ...]) -> None:
+        """Send the head of the answer, which has to be the application's too."""
+        self._started = True
+        block = _block((_STATUS_OK, *fields))
+        self._connection.out.send(frame(HEADERS, END_HEADERS, self._number, block))
+
+    def skip(self) -> None:
+        """The first part of the request is done with; its end, if it has that, stays unread."""
+        _, ends, size = self.unread.popleft()
+        self._give_back(size)
+        if ends:
+            self.unread.append((b"", True, 0))
+
+    def finish(self, trailers: tuple[Field, ...]) -> None:
+        self._end(frame(HEADERS, END_HEADERS | END_STREAM, self._number, _block(trailers)))
+
     # The application's side.
+
+    def divert(self, sink: Sink | None) -> None:
+        """Hand the request to a sink, first what has come so far; with None, no longer."""
+        self._sink, self._is_diverted = sink, sink is not None
+        if sink is not None:
+            early, self.unread = self.unread, deque()
+            for event in early:
+                self._hand_on(*event)
 
     def write(self, body: bytes) -> bool:
         """Send a part of the answer's body, if it can leave at once and whole; whether it did."""
-        if self._departed or self._over or not self._started:
+        if self.has_departed or self._over or not self._started:
             return False
         return self._connection.out.write(self._number, body)
 
-    async def _run(self, asgi: Any, addresses: tuple[Any, Any]) -> None:
+    async def _run(self) -> None:
+        connection = self._connection
         try:
-            scope = self._head.scope(*addresses, self._connection.scheme)
-            scope["common_name"] = self._connection.common_name
+            scope = self._head.scope(*connection.addresses(), connection.scheme)
+            scope["common_name"] = self.common_name
             scope["extensions"][DIRECT] = self
-            await asgi(scope, self._receive, self._send)
+            await connection.asgi(scope, self._receive, self._send)
         except asyncio.CancelledError:
             if not self._over:
                 self._end(reset(self._number, INTERNAL_ERROR))
@@ -115,12 +163,12 @@ class HttpStream:
             self._end(reset(self._number, INTERNAL_ERROR))
 
     async def _receive(self) -> dict[str, Any]:
-        while not self._events:
-            if self._departed or self._over:
+        while not self.unread:
+            if self.has_departed or self._over:
                 return {"type": "http.disconnect"}
             self._waiter = asyncio.get_running_loop().create_future()
             await self._waiter
-        body, ends, size = self._events.popleft()
+        body, ends, size = self.unread.popleft()
         self._give_back(size)
         return {"type": "http.request", "body": body, "more_body": not ends}
 
@@ -134,7 +182,7 @@ class HttpStream:
 
     async def _send(self, event: Any) -> None:
         """Take one ASGI event. OSError if the client has left."""
-        if self._departed or self._over:
+        if self.has_departed or self._over:
             raise ConnectionResetError("the client has left")
         kind = event["type"]
         if kind == "http.response.start":
@@ -142,16 +190,17 @@ class HttpStream:
         elif kind == "http.response.body":
             await self._send_body(event.get("body", b""), bool(event.get("more_body", False)))
         elif kind == "http.response.trailers":
-            block = encode([(bytes(n), bytes(v)) for n, v in event["headers"]])
-            self._end(frame(HEADERS, END_HEADERS | END_STREAM, self._number, block))
+            self.finish(tuple([(bytes(n), bytes(v)) for n, v in event["headers"]]))
         else:
             raise ValueError(f"no {kind} here")
 
     def _start(self, event: Any) -> None:
-        self._started = True
         self._has_trailers = bool(event.get("trailers", False))
+        if self._started:
+            return  # by `begin`
+        self._started = True
         status = (b":status", b"%d" % event["status"])
-        block = encode([status, *((bytes(n), bytes(v)) for n, v in event.get("headers", ()))])
+        block = _block((status, *[(bytes(n), bytes(v)) for n, v in event.get("headers", ())]))
         self._connection.out.send(frame(HEADERS, END_HEADERS, self._number, block))
 
     async def _send_body(self, body: bytes, more: bool) -> None:
@@ -167,13 +216,22 @@ class HttpStream:
     def _end(self, last: bytes) -> None:
         """Send what ends the stream. A request that goes on is told that nobody reads it."""
         self._over = True
-        self._connection.out.send(last)
-        if not self._received_end and self._started:
-            self._connection.out.send(reset(self._number, NO_ERROR))
+        if not self.has_departed:  # else the stream is closed: nothing may follow (RFC 9113, 5.1)
+            self._connection.out.send(last)
+            if not self._received_end and self._started:
+                self._connection.out.send(reset(self._number, NO_ERROR))
         self._connection.ended(self._number)
         self._wake()
 
     def _wake(self) -> None:
+        if self.on_change is not None:
+            self.on_change()
         waiter, self._waiter = self._waiter, None
         if waiter is not None and not waiter.done():
             waiter.set_result(None)
+
+
+@lru_cache(64)
+def _block(fields: tuple[Field, ...]) -> bytes:
+    """Nearly all streams begin and end with the same fields."""
+    return encode(list(fields))

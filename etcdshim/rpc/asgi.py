@@ -52,10 +52,8 @@ _START: Event = {
     "trailers": True,
 }
 # Streams and refusals also say which encodings requests may use.
-_START_FULL: Event = {
-    **_START,
-    "headers": [_CONTENT_TYPE, (b"grpc-accept-encoding", b"identity,gzip")],
-}
+STREAM_HEADERS = (_CONTENT_TYPE, (b"grpc-accept-encoding", b"identity,gzip"))
+_START_FULL: Event = {**_START, "headers": list(STREAM_HEADERS)}
 _FLUSH: Event = {"type": "http.response.body", "body": b"", "more_body": True}
 _NO_MORE_BODY: Event = {"type": "http.response.body", "body": b"", "more_body": False}
 
@@ -166,17 +164,18 @@ class GrpcApp:
             # At once: some clients wait for it before their first request. The empty event is what
             # makes a server part with the headers.
             if await _begins(send):
-                async with asyncio.TaskGroup() as group:
-                    pump = group.create_task(stream.pump(receive))
-                    await route.handler(stream)
-                    pump.cancel()
+                async with asyncio.TaskGroup() as tasks:
+                    try:
+                        stream.listen(receive, tasks)
+                        await route.handler(stream)
+                    finally:
+                        stream.let_go()
         except asyncio.CancelledError:
             error = _cancelled(stream)
         except Exception as failure:  # the supervisor of stream handlers
             error = status_of(stream, failure)
         finally:
             self.overseer.remove_stream(stream)
-            stream.let_go()
             self.counts.received[stream.path] += stream.received
             self.counts.sent[stream.path] += stream.sent
             if timer is not None:

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from google.protobuf.message import DecodeError, Message
 
+from etcdshim.http2.stream import Sink
 from etcdshim.rpc.wire import (
     CANCELLED,
     DEADLINE_EXCEEDED,
@@ -108,7 +109,7 @@ class Call:
 class Direct(Protocol):
     """What our own server offers a stream besides ASGI (`etcdshim.http2.stream.HttpStream`)."""
 
-    sink: Callable[[bytes, bool], bool] | None
+    def divert(self, sink: Sink | None) -> None: ...
 
     def write(self, body: bytes) -> bool: ...
 
@@ -138,8 +139,8 @@ class Stream(Call):
         self._reader = reader
         self._send = send
         self._direct = direct
-        if direct is not None:
-            direct.sink = self._take
+        self._source: tuple[Receive, asyncio.TaskGroup] | None = None  # until it is pumped
+        self._pumping: asyncio.Task[None] | None = None
         self.on_request: Callable[[Any], bool] | None = None
         self._lock = asyncio.Lock()
         self._requests: deque[Message] = deque()  # at most _REQUESTS_AHEAD_MAX
@@ -192,12 +193,24 @@ class Stream(Call):
         self.done += 1
         return True
 
+    def listen(self, receive: Receive, tasks: asyncio.TaskGroup) -> None:
+        """Take requests, and notice the client's departure. On our own server that needs a task
+        only once requests come faster than they are served."""
+        self._source = receive, tasks
+        if self._direct is None:
+            self._start_pump()
+        else:
+            self._direct.divert(self)
+
     def let_go(self) -> None:
         """The handler has ended: server, stream and handler know each other no longer, so that no
         collection is needed to free them."""
-        self.on_request = None
+        self.on_request = self._source = None
+        if self._pumping is not None:
+            self._pumping.cancel()
+            self._pumping = None
         if self._direct is not None:
-            self._direct.sink = None
+            self._direct.divert(None)
             self._direct = None
 
     async def _put(self, body: bytes) -> None:
@@ -212,6 +225,11 @@ class Stream(Call):
         finally:
             self.done += 1
 
+    def _start_pump(self) -> None:
+        if self._source is not None:
+            (receive, tasks), self._source = self._source, None
+            self._pumping = tasks.create_task(self.pump(receive))
+
     async def pump(self, receive: Receive) -> None:
         """Parse requests as they come and stop the handler when the client leaves."""
         while (event := await receive())["type"] == "http.request":
@@ -225,8 +243,8 @@ class Stream(Call):
                 self._fail(error)
         self.depart()
 
-    def _take(self, body: bytes, ends: bool) -> bool:
-        """As `pump`, for a part that comes while that waits; False if it has to go on with it."""
+    def take(self, body: bytes, ends: bool) -> bool:
+        """As `pump`, for a part that comes while that is idle; False if it has to go on."""
         if self._ended:
             return True  # only the departure is of interest now
         try:
@@ -237,6 +255,7 @@ class Stream(Call):
             while payload is not None:
                 self._add(payload)
                 if len(self._requests) >= _REQUESTS_AHEAD_MAX or self._at_once >= _AT_ONCE_MAX:
+                    self._start_pump()
                     return False
                 payload = None if self._reader.empty else self._reader.next_message()
             if ends:
@@ -344,6 +363,9 @@ class Streaming:
 
     request: type[Message]
     handler: Callable[[Stream], Awaitable[None]]
+    # Serves a stream's first request without the handler (`etcdshim.rpc.prelude`): gives its
+    # answer, at once or later, or None. The handler may get that request as well.
+    first: Callable[[Any, Call, Callable[[bytes | None], None]], None] | None = None
 
 
 Routes = Mapping[str, Unary | Streaming]  # by path: "/etcdserverpb.KV/Put"

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from etcdshim.http2.server import BACKLOG, Server
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.burst import BurstCalls
+from etcdshim.rpc.prelude import Preludes
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.stream import TlsStream
@@ -70,6 +71,7 @@ async def serve(
             streams_max=max_concurrent_streams,
             descriptors=descriptors,
             traffic=app.traffic,
+            prelude=Preludes(app).begin,
         )
         secure = None if tls is None else partial(_secured, tls, RareLog(_log))
         for url, listener in zip(urls, listeners, strict=True):

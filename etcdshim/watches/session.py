@@ -28,6 +28,7 @@ from etcdshim.errors import (
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
+from etcdshim.rpc.duplex import Duplex
 from etcdshim.watches.events import Answer, watch_id_field
 from etcdshim.watches.history import Sweep, read_history
 from etcdshim.watches.hub import Hub, Watcher, Watchers
@@ -75,7 +76,7 @@ class WatchSession:
         self._next_id = 0
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
-        self._work = asyncio.Event()  # something to send, to read from history, or the end
+        self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
         self._room.set()
         self._end: GrpcError | None = None
@@ -86,11 +87,7 @@ class WatchSession:
         of the stream still gets its events."""
         self._hub.join(self)
         try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._read_requests())
-                await self._write_answers()
-        except ExceptionGroup as group:
-            raise group.exceptions[0] from None
+            await self._duplex.run(self._read_requests, self._write_answers)
         finally:
             self._leave()
 
@@ -110,7 +107,7 @@ class WatchSession:
     def fall_behind(self, watcher: Watcher) -> None:
         """A watcher the hub had no room for; it is out of the hub's index, its position is set."""
         self._behind[watcher] = None
-        self._work.set()
+        self._duplex.wake()
 
     def lose_synced(self, position: int) -> None:
         """Take all watchers out of the hub; they need what comes from `position` on."""
@@ -122,7 +119,7 @@ class WatchSession:
 
     def end(self, error: GrpcError) -> None:
         self._end = error
-        self._work.set()
+        self._duplex.wake()
 
     def count(self) -> Watchers:
         return Watchers(len(self._watchers), len(self._behind))
@@ -280,7 +277,7 @@ class WatchSession:
         self._outbox_bytes += size
         if not self.has_room():
             self._room.clear()
-        self._work.set()
+        self._duplex.wake()
 
     async def _write_answers(self) -> None:
         while True:
@@ -292,8 +289,7 @@ class WatchSession:
                 await self._catch_up()
                 await others_first()  # history may be long
             else:
-                self._work.clear()
-                await self._work.wait()
+                await self._duplex.rest()
 
     async def _send(self, entry: _Entry, size: int) -> None:
         """Send the outbox's first entry; it leaves the outbox only when it was sent."""

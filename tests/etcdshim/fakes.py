@@ -37,13 +37,16 @@ class FakeStream(FakeCall):
 
     def __init__(self, metadata: Mapping[str, str] | None = None) -> None:
         super().__init__(metadata)
-        self.requests: asyncio.Queue[Message | None] = asyncio.Queue()
+        self.requests: asyncio.Queue[Message | Exception | None] = asyncio.Queue()
         self.answers: asyncio.Queue[bytes] = asyncio.Queue()
         self.reading = asyncio.Event()
         self.reading.set()
 
     async def receive(self) -> Message | None:
-        return await self.requests.get()
+        request = await self.requests.get()
+        if isinstance(request, Exception):
+            raise request
+        return request
 
     async def send(self, message: Message | bytes) -> None:
         await self.reading.wait()

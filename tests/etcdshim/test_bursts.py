@@ -20,6 +20,7 @@ from etcdshim.monitoring.metrics import CallCollector
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.burst import BurstCalls
+from etcdshim.rpc.prelude import Preludes
 from etcdshim.rpc.unary import UnaryCalls
 from etcdshim.rpc.wire import frame
 from racos.errors import RequestTimedOut, ServerStopped, Unavailable
@@ -105,6 +106,7 @@ class Client:
         self.closed = []
         self.socket.close = lambda: self.closed.append(True)
         serving = Serving(self.app, calls(self.app), 1000, 1 << 24, lambda _: None)
+        serving = serving._replace(prelude=Preludes(self.app).begin)
         self.connection = Connection(serving)
         self.connection.connection_made(self.socket)
         self.send(frames.PREFACE + frames.settings({frames.INITIAL_WINDOW_SIZE: 1 << 20}))

@@ -161,11 +161,13 @@ async def test_a_watch_on_an_open_stream_needs_the_right_to_read(key, is_refused
     await ann.settle()
 
 
-async def test_a_keep_alive_on_an_open_stream_needs_the_right_to_write():
+@pytest.mark.parametrize("before", [0, 1, 2])
+async def test_a_keep_alive_on_an_open_stream_needs_the_right_to_write(before):
     ann = await Ann().set_up()
     ann.manage(LeaseGrant(8, 60), Put(b"a", b"v", LEASE), Put(b"x", b"v", 8))
-    renewed = []
-    ann.backend.keep_alive = lambda id_: renewed.append(id_) or asyncio.Future()
-    await ann.tell(*[pb.LeaseKeepAliveRequest(ID=each) for each in (LEASE, 8)])
-    assert renewed == [LEASE]
+    renewed, ttl = [], asyncio.Future()
+    ttl.set_result(60)
+    ann.backend.keep_alive = lambda id_: renewed.append(id_) or ttl
+    await ann.tell(*[pb.LeaseKeepAliveRequest(ID=each) for each in [LEASE] * before + [8]])
+    assert renewed == [LEASE] * before
     assert b"permission denied" in b"".join(ann.socket.written)

@@ -186,6 +186,18 @@ async def test_a_half_closed_stream_is_answered_and_ends_well(server: Server) ->
         await asyncio.wait_for(stream.task, PATIENCE_S)
 
 
+async def test_keep_alives_before_a_refused_one_are_answered_first(server: Server) -> None:
+    backend = backend_of(server)
+    backend.held = []
+    async with keep_alive(server) as stream:
+        stream.ask(1)
+        stream.stream.requests.put_nowait(GrpcError(13, "unexpected EOF"))
+        await turns()
+        backend.held[0].set_result(10)
+        assert await stream.next() == (1, 10)
+        assert await stream.error() == (13, "unexpected EOF")
+
+
 async def test_a_keep_alive_that_finds_no_quorum_ends_the_stream(server: Server) -> None:
     backend = backend_of(server)
     backend.held = []
@@ -194,6 +206,21 @@ async def test_a_keep_alive_that_finds_no_quorum_ends_the_stream(server: Server)
         await turns()
         for future in backend.held:
             future.set_exception(RequestTimedOut())
+        assert await stream.error() == (14, "etcdserver: request timed out")
+
+
+async def test_a_failure_behind_an_answer_that_had_to_wait_ends_the_stream(server: Server) -> None:
+    backend = backend_of(server)
+    backend.held = []
+    async with keep_alive(server) as stream:
+        stream.stream.reading.clear()
+        stream.ask(1, 2)
+        await turns()
+        backend.held[0].set_result(10)
+        backend.held[1].set_exception(RequestTimedOut())
+        await turns()
+        stream.stream.reading.set()
+        assert await stream.next() == (1, 10)
         assert await stream.error() == (14, "etcdserver: request timed out")
 
 
@@ -208,6 +235,8 @@ async def test_the_end_of_the_server_ends_streams(server: Server) -> None:
         assert await busy.error() == (14, "etcdserver: server stopped")
     await turns()
     assert all(future.cancelled() for future in backend.held)
+    async with keep_alive(server) as late:
+        assert await late.error() == (14, "etcdserver: server stopped")
 
 
 async def test_a_closed_backend_refuses(server: Server) -> None:

@@ -26,6 +26,7 @@ from etcdshim.http2.hpack import encode
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, Stream
+from etcdshim.rpc.prelude import Preludes
 from etcdshim.rpc.unary import UnaryCalls
 from etcdshim.rpc.wire import frame as framed
 from racos.mvcc.command import LeaseGrant, Put
@@ -50,6 +51,7 @@ class Streams:
         self.backend = MemoryBackend()
         app = GrpcApp(Services(self.backend).routes(), cast("Any", None))
         serving = Serving(app, UnaryCalls(app), 1000, 1 << 20, lambda _connection: None)
+        serving = serving._replace(prelude=Preludes(app).begin)
         self.socket, self.connection = Socket(), Connection(serving)
         self.connection.connection_made(cast("Any", self.socket))
         window = frames.window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
@@ -120,11 +122,36 @@ async def events() -> CallCount:
 async def keep_alives() -> CallCount:
     streams = Streams("/etcdserverpb.Lease/LeaseKeepAlive", 1)
     streams.backend.propose(LeaseGrant(7, 60))
-    await streams.settle()
     request = sent(pb.LeaseKeepAliveRequest(ID=7))
+    await streams.serve(request * 2)  # so it is no stream for a single one
+    streams.messages(bytes)
     with CallCount() as calls:
         for _ in range(OPERATIONS):
             await streams.serve(request)
+    answers = streams.messages(pb.LeaseKeepAliveResponse.FromString)
+    assert [(answer.ID, answer.TTL) for answer in answers] == [(7, 60)] * OPERATIONS
+    await streams.close()
+    return calls
+
+
+async def single_keep_alives() -> CallCount:
+    """Each on a stream of its own, which is reset after the answer, as by a client in Go."""
+    streams = Streams("", 0)
+    streams.backend.propose(LeaseGrant(7, 60))
+    await streams.settle()
+    head = encode([(b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"a"),
+                   (b":path", b"/etcdserverpb.Lease/LeaseKeepAlive"),
+                   (b"content-type", b"application/grpc")])  # fmt: skip
+    requests = []
+    for stream in range(1, 2 * OPERATIONS, 2):
+        begin = frames.frame(HEADERS, END_HEADERS, stream, head)
+        requests.append(begin + sent(pb.LeaseKeepAliveRequest(ID=7), [stream]))
+        requests.append(frames.reset(stream, frames.CANCEL))
+    tasks = len(asyncio.all_tasks())
+    with CallCount() as calls:
+        for request in requests:
+            await streams.serve(request)
+            assert len(asyncio.all_tasks()) == tasks
     answers = streams.messages(pb.LeaseKeepAliveResponse.FromString)
     assert [(answer.ID, answer.TTL) for answer in answers] == [(7, 60)] * OPERATIONS
     await streams.close()
@@ -159,7 +186,7 @@ async def timed_puts() -> CallCount:
 async def test_ended_streams_leave_nothing_to_collect() -> None:
     streams = Streams("/etcdserverpb.Lease/LeaseKeepAlive", 1)
     await streams.settle()
-    await streams.serve(sent(pb.LeaseKeepAliveRequest(ID=7)))
+    await streams.serve(sent(pb.LeaseKeepAliveRequest(ID=7)) * 2)
     gc.collect()
     gc.disable()
     try:
@@ -199,6 +226,7 @@ async def test_others_go_on_while_many_requests_of_one_read_are_served() -> None
         ("a watcher created", creations),
         ("an event for one more watcher", events),
         ("a keep-alive", keep_alives),
+        ("a keep-alive on a stream of its own", single_keep_alives),
         ("a put with a deadline, behind a PING, from a client in Go", timed_puts),
     ],
 )

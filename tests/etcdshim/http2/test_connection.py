@@ -193,6 +193,24 @@ async def test_reset_by_the_client_cancels_the_call(
     assert app.statistics() == {"unary": 0, "streams": 0}
 
 
+@pytest.mark.parametrize("ahead", [0, 1, 20], ids="{} requests unread".format)
+@pytest.mark.parametrize(
+    "end", [frames.reset(1, frames.CANCEL), window_update(1, 0)], ids=["reset", "wrong window"]
+)
+async def test_a_stream_that_is_reset_is_served_no_longer(peer, service, app, end, ahead) -> None:
+    block = peer.encoder.encode(peer.head("/test.Service/HangStream"))
+    peer.send(frame(HEADERS, END_HEADERS, 1, block) + frame(DATA, 0, 1, message(HELLO)) * ahead)
+    await peer.until(HEADERS, 1)
+    peer.send(end)
+    await asyncio.wait_for(service.cancelled.wait(), PATIENCE)
+    peer.send(peer.request(3, ECHO, HELLO))
+    said = []
+    while (answer := await peer.next()).stream != 3:
+        said += [answer.kind] * (answer.stream == 1)
+    assert said == [RST_STREAM] * (end[3] != RST_STREAM), "a reset is never answered by a reset"
+    assert app.statistics() == {"unary": 0, "streams": 0}
+
+
 async def test_a_stream_reset_at_once_is_no_error(
     peer: RawPeer, app: GrpcApp, caplog: pytest.LogCaptureFixture
 ) -> None:

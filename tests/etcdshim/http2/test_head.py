@@ -56,12 +56,12 @@ def test_a_table_that_changes_between_them() -> None:
             assert (head.timeout, head.headers) == (b"5S", {b"x-note": b"%d" % number})
 
 
-def test_the_head_of_a_stream_with_a_timeout_is_decoded_once(monkeypatch) -> None:
-    """A stream has no route that is remembered, so its head is not known again."""
+def test_the_head_of_a_stream_is_known_again_with_another_timeout(monkeypatch) -> None:
     heads, block = Heads(), encode(REQUEST) + field(b"grpc-timeout", b"5S", coded=True)
     for _ in range(2):
         heads.decode(block)
-    decoded, decode = [], Decoder.decode
-    monkeypatch.setattr(Decoder, "decode", lambda *both: decoded.append(both[1]) or decode(*both))
-    assert heads.decode(block).timeout == b"5S"
-    assert decoded == [block]
+    other = encode(REQUEST) + field(b"grpc-timeout", b"6S", coded=True)
+    scope = Heads().decode(other).scope(None, None)
+    monkeypatch.delattr(Decoder, "decode")
+    head = heads.decode(other)
+    assert (head.timeout, head.scope(None, None)) == (b"6S", scope)

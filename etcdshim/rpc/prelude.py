@@ -1,0 +1,160 @@
+"""Streams that are opened for one request, served without a task and without their handler.
+
+Many clients keep a lease alive like that. The request stays unread until its answer is written. So
+whatever else happens (a second request, a failure, no room for the answer, or just a moment going
+by), the handler can begin as if there had been no prelude.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from etcdshim.http2.head import Head
+from etcdshim.http2.stream import HttpStream
+from etcdshim.rpc.asgi import STREAM_HEADERS, GrpcApp
+from etcdshim.rpc.call import Call, Streaming, parse
+from etcdshim.rpc.unary import is_grpc, status_of
+from etcdshim.rpc.wire import (
+    CANCELLED,
+    OK,
+    PREFIX_BYTES,
+    GrpcError,
+    frame,
+    pack_prefix,
+    parse_timeout,
+    status_fields,
+)
+
+LOOK_SECONDS: Final = 0.05  # a prelude ends at the second look
+# The handler's deadline counts from its beginning: one that is near would be too far off.
+_TIMEOUT_SECONDS_MIN: Final = 1.0
+
+
+class Preludes:
+    """Those of one server."""
+
+    def __init__(self, app: GrpcApp) -> None:
+        self.counts = app.counts
+        self.limit = app.limits.max_request_bytes
+        self._routes = {
+            path.encode("latin-1"): (path, route)
+            for path, route in app.routes.items()
+            if isinstance(route, Streaming) and route.first is not None
+        }
+        self._loop = asyncio.get_running_loop()
+        self._young: set[_Prelude] = set()
+        self._old: set[_Prelude] = set()  # were there at the last look
+        self._looks = False
+
+    def begin(self, head: Head, stream: HttpStream) -> bool:
+        """Whether a new stream has a prelude, which will start it if need be."""
+        found = self._routes.get(head.path)
+        if found is None or not _is_usual(head):
+            return False
+        self._young.add(_Prelude(self, *found, head, stream))
+        if not self._looks:
+            self._looks = True
+            self._loop.call_later(LOOK_SECONDS, self._look)
+        return True
+
+    def forget(self, prelude: _Prelude) -> None:
+        self._young.discard(prelude)
+        self._old.discard(prelude)
+
+    def _look(self) -> None:
+        due, self._old, self._young = self._old, self._young, set()
+        self._looks = bool(self._old)
+        if self._looks:
+            self._loop.call_later(LOOK_SECONDS, self._look)
+        for prelude in due:
+            prelude.hand_over()
+
+
+def _is_usual(head: Head) -> bool:
+    if head.method != b"POST" or not is_grpc(head.headers.get(b"content-type", b"")):
+        return False
+    try:
+        return head.timeout is None or parse_timeout(head.timeout) >= _TIMEOUT_SECONDS_MIN
+    except GrpcError:
+        return False
+
+
+class _Prelude(Call):
+    _is_asked = False
+    _is_answered = False
+    _is_over = False
+
+    def __init__(
+        self, preludes: Preludes, path: str, route: Streaming, head: Head, stream: HttpStream
+    ) -> None:
+        self.path = path
+        self.deadline = None
+        self.header = head.headers.get
+        self.common_name = stream.common_name
+        self._headers = head.headers
+        self._preludes = preludes
+        self._route = route
+        self._stream = stream
+        stream.begin(STREAM_HEADERS)
+        stream.on_change = self._go_on
+
+    def hand_over(self) -> None:
+        self._preludes.counts.received[self.path] += self._is_answered  # else it is read again
+        self._end()
+        self._stream.start()
+
+    def _go_on(self) -> None:
+        """Something has come from the client, or the answer has left."""
+        unread = self._stream.unread
+        if self._stream.has_departed:
+            self._finish(CANCELLED)
+        elif unread and not self._is_asked:
+            self._ask(unread[0][0])
+        elif unread:
+            body, ends, _ = unread[-1]
+            if body or not ends:
+                self.hand_over()
+            elif self._is_answered:
+                self._finish(OK)
+
+    def _ask(self, body: bytes) -> None:
+        self._is_asked = True
+        size, first = len(body) - PREFIX_BYTES, self._route.first
+        assert first is not None
+        try:
+            if 0 <= size <= self._preludes.limit and body.startswith(pack_prefix(size)):
+                first(parse(self._route.request, body[PREFIX_BYTES:], ""), self, self._answer)
+                return
+        except GrpcError:
+            pass  # the handler will say so
+        except Exception as failure:  # a supervisor: the connection has other streams
+            error = status_of(self, failure)
+            self._finish(error.code, error.message)
+            return
+        self.hand_over()
+
+    def _answer(self, message: bytes | None) -> None:
+        if self._is_over:
+            return
+        if message is None or not self._stream.write(frame(message)):
+            self.hand_over()
+            return
+        self._is_answered = True
+        self._preludes.counts.sent[self.path] += 1
+        self._stream.skip()
+        self._go_on()
+
+    def _finish(self, code: int, text: str = "") -> None:
+        counts = self._preludes.counts
+        counts.started[self.path] += 1
+        counts.received[self.path] += self._is_asked
+        if code != OK:
+            counts.failed[self.path, code] += 1
+        self._end()
+        self._stream.finish(tuple(status_fields(code, text)))
+
+    def _end(self) -> None:
+        self._is_over = True
+        self._stream.on_change = None
+        self._preludes.forget(self)
