@@ -137,4 +137,4 @@ def wait_until(condition: object, what: str, patience: float = PATIENCE) -> None
     deadline = time.monotonic() + patience
     while not condition():
         assert time.monotonic() < deadline, f"not in {patience:g} s: {what}"
-        time.sleep(0.02)
+        time.sleep(0.05)  # a look at a member's figures takes it 8 ms
