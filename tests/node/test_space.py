@@ -196,6 +196,25 @@ def test_damage_found_while_rewriting_is_named_and_not_copied() -> None:
     assert site.keeper.catalog.held(0) == 1 << ME
 
 
+@pytest.mark.slow
+def test_no_bit_in_the_header_of_a_record_stops_the_rewriting() -> None:
+    """The node would end, and again after each start. That only the head is checked at first spares
+    it to read what is dead."""
+    for bit in range(16 * 8):
+        site = filled()
+        place = site.keeper.catalog.descriptor_place(5)
+        name = f"{place.segment:016x}.log"
+        content = bytearray(site.disk.content(name))
+        content[place.offset - 1 - bit // 8] ^= 1 << bit % 8
+        site.disk.overwrite(name, bytes(content))
+        for position in (*range(1, 5), *range(6, 50)):
+            site.drop(position)
+        site.clean(PAST_GRACE)
+        assert any(f"log.damaged segment={place.segment}" in line for line in site.reports)
+        assert site.keeper.catalog.held(5) or site.keeper.catalog.damaged == [5]
+        assert site.keeper.catalog.descriptor_place(0).segment > 1, "the others were moved"
+
+
 def test_surplus_fragments_and_their_bytes_go() -> None:
     site = Site()
     for position in range(40):

@@ -11,6 +11,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from google.protobuf.message import DecodeError
+
 from racos.core.messages import Payload, PayRecord
 from racos.core.quorum import bits
 from racos.node.common import Common
@@ -28,6 +30,7 @@ _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the 
 # the ticks this is as much as the usual rate allows.
 _SLICE_BYTES_MAX = 192 << 10
 _READ_BYTES = 256 << 10  # at once
+_POSITIONS = 1 << 64  # that the index can be asked for
 
 
 class Space(NamedTuple):
@@ -218,11 +221,16 @@ class Cleaner:
         self._emptying = 0
 
     def _keep(self, scan: Scan, stored: Stored) -> None:
-        """Copy what the index still names in this record."""
-        decoded, values = records.decode(stored.kind, stored.header)
+        """Copy what the index still names in this record. Its header may say anything: the record
+        is read and checked only if that leads to something that is needed. What stays behind for
+        such damage is named at the segment's end."""
+        try:
+            decoded, values = records.decode(stored.kind, stored.header)
+        except DecodeError:
+            return
         assert isinstance(decoded, PayRecord)
         position = self._catalog.position(decoded)
-        entry = self._catalog.settled(position)
+        entry = self._catalog.settled(position) if position < _POSITIONS else None
         if entry is None:
             return
         found = entries.joined(decoded.held, stored.blob_places, values) if values else {}
