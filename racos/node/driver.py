@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from math import inf
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from racos.core.config import Change
 from racos.core.effects import Chunk, Effects
@@ -57,6 +57,7 @@ from racos.node.growth.relay import Relay
 from racos.node.growth.succession import Succession
 from racos.node.integrity.memory_loss import memory_of, silence_of
 from racos.node.log import records
+from racos.node.log.keeper import ForKeeper
 from racos.node.peers import shorthand, wire
 from racos.node.peers.relay_messages import Declined, ReadAnswer, Relaying
 from racos.node.ports import Options, World
@@ -76,7 +77,6 @@ LAZY_FLUSH_SECONDS = 0.05  # for records that promise nothing
 SWEEP_SECONDS = 0.1
 LOG_QUEUE_BYTES_MAX = 64 << 20  # above it nothing new is proposed until the disk has caught up
 HEALING_QUEUE_BYTES_MAX = 16 << 20  # above it no fragment is healed
-Transfer: TypeAlias = wire.Behind | wire.StateRequest | wire.StateChunk
 
 
 class Driver:
@@ -743,8 +743,8 @@ class Driver:
         is_batch = any(isinstance(message, Pay) for message in messages)
         self.replica.peers.heard_whole(sender, self._clock(), is_batch=is_batch)
 
-    def _on_rare(self, sender: int, message: wire.Remark | Transfer | Relaying | Message) -> None:
-        if isinstance(message, Transfer):
+    def _on_rare(self, sender: int, message: wire.Remark | ForKeeper | Relaying | Message) -> None:
+        if isinstance(message, ForKeeper):
             self.keeper.on_message(sender, message, self._frontier)
         elif isinstance(message, wire.Remark):
             self._on_remark(sender, message)

@@ -140,6 +140,7 @@ class Machine:
         self.sync_fails = False  # the next one does
         self.reports: list[str] = []
         self.is_rotten = False  # bits of what was synced have flipped
+        self._flipped: set[int] = set()  # the positions of the batches whose fragments those were
         self.has_refused = False  # to start, because of that
         self.disk = SimDisk(random.Random(f"disk {lane} {options.seed}"))
         if options.loses_disks:  # the cluster is not new: nobody wonders at the first start
@@ -359,6 +360,11 @@ class Machine:
         replica.receive = tapped_receive  # type: ignore[method-assign]  # the point of a tap
         replica.take_effects = tapped_effects  # type: ignore[method-assign]
         driver.catalog.pruned = partial(observer.pruned, lane)
+        driver.catalog.dropped = self._check_drop
+
+    def _check_drop(self, position: int) -> None:
+        if position not in self._flipped:
+            raise Violation("drops", f"n{self.lane} drops a sound fragment of slot {position}")
 
     def kill(self, *, power: bool, why: str) -> None:
         """The end of this life, at whatever moment: a batch may be half on its way to the disk."""
@@ -396,6 +402,7 @@ class Machine:
         if not self.disk.flip(segment_name(place.segment), at, 1 << source.randrange(8)):
             return ""
         self.is_rotten = True
+        self._flipped.add(position)
         return f"fragment {index} of slot {position} on n{self.lane}"
 
     def transitions(self) -> Counter[str]:

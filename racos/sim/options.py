@@ -96,6 +96,7 @@ class Options:
     runaway: float = 1.0  # times that drift is how far clocks really run off: above 1, reads err
     lane_off_after: float = 5.0  # longer than most runs: no lane is switched off
     scrub_pause: float = 600.0  # from one scrub to the next: longer than any run, so there is one
+    scrub_rate: int = 8 << 20  # bytes per second
     request_seconds: float = 1.5
     flush_seconds: float = 30.0  # from one flush of the index to the next
     indexes: int = 0  # nodes with the real index; the others have a shelf in memory
@@ -124,7 +125,7 @@ class Options:
             self.cache_bytes,
             Limits(request_seconds=self.request_seconds),
             space=Space(history_bytes=self.history_bytes, grace_seconds=self.grace_seconds),
-            scrubbing=Scrubbing(pause_seconds=self.scrub_pause),
+            scrubbing=Scrubbing(self.scrub_rate, self.scrub_pause),
             flushes=Flushes(seconds=self.flush_seconds),
             engine=self.engine,
             part_bytes=self.part_bytes,
@@ -329,6 +330,7 @@ def _timed(options: Options) -> Options:
     source = random.Random(f"pace {options.seed}")
     rot = ("rot",) if source.random() < 0.2 else ()
     scrubbing = random.Random(f"scrub {options.seed}").choice((0.1, 0.5)) if rot else 600.0
+    is_slow = rot and random.Random(f"scrub rate {options.seed}").random() < 0.5
     large = max(options.large, 0.4) if rot else options.large  # fragments are all that rots
     flushing = random.Random(f"index {options.seed}").choice((0.02, 0.3, 30.0))
     return replace(
@@ -337,6 +339,7 @@ def _timed(options: Options) -> Options:
         large=large,
         flush_seconds=flushing,
         scrub_pause=scrubbing,
+        scrub_rate=200_000 if is_slow else options.scrub_rate,  # writes go on during a pass
         turn=source.choice((0.0001, 0.0005, 0.002)),
         timer=source.choice((0.02, 0.04)),
         holders=source.choice((0, 0, 2, 4)),

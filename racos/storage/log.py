@@ -272,6 +272,10 @@ class Log:
         """Bytes that a segment has, its header included."""
         return self._sizes.get(number, self._position)
 
+    def durable_size(self, number: int) -> int:
+        """So many of its bytes at least are durable: a scan that begins now sees them."""
+        return self.segment_size(number) - (self.queued_bytes if number >= self._writing else 0)
+
     def append(self, kind: int, header: bytes, blobs: Sequence[Buffer] = ()) -> Appended:
         """Queue a record. No I/O. `kind` is 0..65535.
 

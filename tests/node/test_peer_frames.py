@@ -24,6 +24,7 @@ from racos.core.messages import (
     State,
     Vote,
 )
+from racos.node.peers.fragment_messages import DescriptorRequest
 from racos.node.peers.relay_messages import Declined, ReadAnswer, ReadAsk
 from racos.node.peers.whole import whole
 from racos.node.peers.wire import (
@@ -61,6 +62,7 @@ PLAIN: list[NodeMessage] = [
     Declined(bytes(16)),
     ReadAsk(1 << 61),
     ReadAnswer(1 << 61, 77),
+    DescriptorRequest(1 << 40),
 ]
 
 

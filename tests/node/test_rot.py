@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from functools import partial
 
 import pytest
@@ -11,9 +13,18 @@ from racos.mvcc.command import Compact, DeleteRange, KeyValue, Load, Put, Range,
 from racos.node.fragments.healer import Healing
 from racos.node.fragments.local import fragment_digests
 from racos.node.fragments.values import ValueCache
+from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log.catalog import Unreadable
+from racos.node.log.cleaner import Space
+from racos.node.log.descriptors import Descriptors
+from racos.node.peers.fragment_messages import DescriptorReply
 from racos.node.peers.wire import FragmentReply, FragmentRequest
 from racos.node.requests.batch_codec import BatchEncoder, coded_values
+from racos.storage.log import Scan
+from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
+from tests.node.growing import Growing
+from tests.node.test_growing import agreed, recoded
 
 KEYS = 12
 
@@ -63,8 +74,9 @@ def test_a_rotten_batch_is_not_given_to_a_replica_that_is_behind() -> None:
     assert all("mem:" in line and "position=" in line for line in named)
 
 
-def test_a_fragment_whose_descriptor_rotted_waits_and_harms_nobody() -> None:
-    """The healer reads descriptors, too."""
+def test_a_fragment_whose_descriptor_rotted_waits_and_harms_nobody(monkeypatch) -> None:
+    """The healer reads descriptors, too. Members of earlier versions do not send theirs."""
+    monkeypatch.setattr(Descriptors, "serve", lambda *_what: None)
     cluster = filled(300)
     cluster.options = cluster.options._replace(healing=Healing(batches=0))
     driver = cluster.start(2)
@@ -79,6 +91,72 @@ def test_a_fragment_whose_descriptor_rotted_waits_and_harms_nobody() -> None:
     assert any("log.unreadable" in line for line in cluster.reports)
     for number in range(KEYS):
         assert cluster.value(2, b"k%d" % number) == value(number, 300)
+    monkeypatch.undo()
+    cluster.crash(0)  # one after the other is asked
+    cluster.run(10.0, lambda: not driver.healer.statistics().missing)
+    assert driver.healer.statistics().missing == 0
+    assert sum("log.repaired" in line for line in cluster.reports) == 1
+
+
+def rot_descriptor(disk, catalog, position):
+    segment, offset, _ = catalog.descriptor_place(position)
+    content = bytearray(disk.content(segment_name(segment)))
+    content[offset] ^= 1
+    disk.overwrite(segment_name(segment), bytes(content))
+
+
+def test_a_lost_disk_is_rebuilt_though_each_of_the_others_has_a_rotten_descriptor() -> None:
+    cluster = Cluster(3, 1, 2, vows=True, space=Space(history_bytes=0), segment_bytes=4096)
+    cluster.run(1.0)
+    for number in range(KEYS):
+        cluster.do(number % 2, Put(b"k%d" % number, value(number, 900)))
+    for _ in range(60):  # until that history is forgotten
+        cluster.do(0, Put(b"small", bytes(60)))
+    cluster.run(3.0)
+    for lane in (0, 1):
+        catalog = cluster.driver(lane).catalog
+        rot_descriptor(cluster.disks[lane], catalog, catalog.held_places()[lane][0])
+    cluster.crash(2)
+    cluster.wipe(2)
+    cluster.start(2)
+    cluster.run(20.0, lambda: cluster.installed)
+    assert cluster.installed == [2]
+    cluster.run(5.0)
+    cluster.crash(0)
+    for number in range(KEYS):
+        assert cluster.value(2, b"k%d" % number) == value(number, 900)
+
+
+@pytest.mark.parametrize("rotten", [3, 4, 5])
+def test_values_are_coded_anew_though_a_member_has_rotten_descriptors(rotten) -> None:
+    """Each member does its share of that."""
+    cluster = Growing(5)
+    for number in range(KEYS):
+        cluster.do(1 + number % 4, Put(b"k%d" % number, value(number, 900)))
+    cluster.run(1.0)
+    catalog = cluster.driver(rotten).catalog
+    for position in {position for position, _, _ in catalog.held_places()}:
+        rot_descriptor(cluster.members[rotten].disk, catalog, position)
+    for leaving in (1, 2):
+        cluster.remove(leaving, through=5)
+    assert cluster.run(20.0, agreed(cluster, 3, 4, 5)), cluster.describe()
+    assert cluster.run(9.0, recoded(cluster)), cluster.describe()
+    assert cluster.value(rotten, b"k7") == value(7, 900)
+
+
+@pytest.mark.parametrize("what", ["not asked for", "of another length"])
+def test_a_descriptor_that_is_not_the_one_that_is_missed_is_not_kept(what) -> None:
+    cluster = filled(300)
+    driver = cluster.driver(0)
+    position = driver.catalog.held_places()[0][0]
+    descriptor, last = driver.catalog.descriptor(position), driver.log.last_sequence
+    if what == "of another length":
+        rot_descriptor(cluster.disks[0], driver.catalog, position)
+        with pytest.raises(Unreadable):
+            driver.catalog.descriptor(position)
+        descriptor += b"?"
+    driver.on_messages(1, [DescriptorReply(position, descriptor)])
+    assert driver.log.last_sequence == last
 
 
 def test_a_fragment_that_cannot_be_read_comes_from_the_others(
@@ -186,3 +264,33 @@ def test_the_digests_of_each_coded_value_of_a_batch() -> None:
     for index, each in enumerate(values):
         assert fragment_digests(descriptor, index) == b"".join(each.fragment_digests)
     assert fragment_digests(descriptor, len(values)) == b""
+
+
+@pytest.mark.parametrize("code", [errno.EMFILE, errno.ENFILE, errno.ENOMEM])
+def test_a_machine_that_is_short_of_something_drops_no_fragment(monkeypatch, code) -> None:
+    """Members that share a machine, or a load, would all drop the same value."""
+    cluster = Cluster(3, 1, 2)
+    cluster.run(0.2)
+    cluster.do(0, Put(b"k", value(0, 300)))
+    cluster.run(0.5)
+
+    def failing(*_what):
+        raise OSError(code, os.strerror(code))
+
+    read, places = Scan.read, set()
+    with monkeypatch.context() as short:
+        short.setattr(Scan, "read", lambda scan, at: failing() if at in places else read(scan, at))
+        for driver in map(cluster.driver, range(3)):
+            places.update(place for _, _, place in driver.catalog.held_places())
+            driver.values.cache = ValueCache(0)
+            driver.keeper.scrubber.limits = Scrubbing(pause_seconds=0.1)
+            short.setattr(driver.log, "read", failing)
+            short.setattr(driver.log, "read_now", failing)
+            short.setattr(driver.log, "elsewhere", lambda _place: lambda: None)
+        outcomes = []
+        driver.values.load(driver.store.range(Range(b"k")).kvs[0].value, outcomes.append)
+        cluster.run(1.0)
+        assert not outcomes
+    cluster.run(1.0)
+    assert outcomes == [value(0, 300)]
+    assert [cluster.driver(lane).healer.statistics().healed for lane in range(3)] == [0, 0, 0]

@@ -102,6 +102,22 @@ def test_damage_behind_a_damaged_head_is_found_by_what_the_index_names() -> None
     assert any("cannot be read" in line for line in damages(cluster))
 
 
+def test_what_is_written_while_a_damaged_segment_is_read_is_not_taken_for_damage() -> None:
+    """Else one bad byte on each member would cost the newest values all their fragments."""
+    cluster = filled(Scrubbing(bytes_per_second=0), segment_bytes=1 << 20)
+    for lane in range(3):
+        flip(cluster, lane, f"{1:016x}.log", 512)
+        cluster.driver(lane).keeper.scrubber.limits = Scrubbing(bytes_per_second=50_000)
+    cluster.run(0.1)
+    for number in range(KEYS):
+        cluster.do(number % 3, Put(b"later%d" % number, value(number)))
+    assert figures(cluster, 0).passes == 0
+    for lane in range(3):
+        cluster.run(30.0, lambda at=lane: figures(cluster, at).passes)
+    assert [figures(cluster, lane).damaged_records for lane in range(3)] == [1, 1, 1]
+    assert [figures(cluster, lane).dropped_fragments for lane in range(3)] == [0, 0, 0]
+
+
 def test_damaged_descriptors_and_headers_are_named() -> None:
     cluster = filled()
     driver = cluster.driver(0)

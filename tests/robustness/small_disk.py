@@ -74,7 +74,7 @@ class SmallDiskCluster(LocalCluster):
         self._disks: dict[str, Tmpfs] = {}
         try:
             for name, size in small.items():
-                self._disks[name] = Tmpfs(self.data_path(name), size)
+                self._disks[name] = Tmpfs(self.directory / name, size)
         except OSError as error:
             self.close()
             pytest.skip(str(error))

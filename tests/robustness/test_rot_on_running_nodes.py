@@ -55,10 +55,11 @@ async def rot_and_read(
     await assert_sound(cluster, load.operations)
     begun = time.monotonic()
     noticed = {name: await asyncio.to_thread(named, cluster, name) for name in rotten}
-    left = {name: await healed(cluster, name) for name in rotten}
+    for name in rotten:
+        await healed(cluster, name)
     print(
         f"{flipped} bytes flipped on {rotten}; lines about them: {noticed}; healed after "
-        f"{time.monotonic() - begun:.1f} s but for {left}"
+        f"{time.monotonic() - begun:.1f} s"
     )
     assert sum(noticed.values()) > 0
     await assert_sound(cluster, load.operations)
@@ -84,14 +85,11 @@ def named(cluster: LocalCluster, name: str) -> int:
     return sum(any(word in line for word in words) for line in text.splitlines())
 
 
-async def healed(cluster: LocalCluster, name: str) -> int:
-    """Waits until a node has its fragments again; returns how many batches cannot be healed,
-    because the log has lost what says of which values they were."""
-    lost = cluster.log_path(name).read_text(errors="replace").count("descriptor are damaged")
+async def healed(cluster: LocalCluster, name: str) -> None:
+    """Waits until a node has its fragments again."""
     deadline = time.monotonic() + HEALED_SECONDS
-    while True:
-        missing = await asyncio.to_thread(cluster.figure, name, "racos_fragments_missing")
-        if missing is not None and missing <= lost:
-            return int(missing)
+    while (
+        missing := await asyncio.to_thread(cluster.figure, name, "racos_fragments_missing")
+    ) != 0:
         assert time.monotonic() < deadline, f"{name} still lacks {missing} fragments"
         await asyncio.sleep(0.05)

@@ -163,6 +163,14 @@ PINNED = [
         "segment_bytes=16384,rounds_max=32,flush_seconds=0.02",
         id="a-member-whose-peers-were-only-down-was-wiped",
     ),
+    pytest.param(
+        207,
+        "nodes=5,seconds=2,calls=500,faults=reorder+rot,fault_every=0.2,clients=8,think=0.002,"
+        "keys=20,reads=0.6,large=0.8,large_bytes=600,compactions=0,delay=0.005,sync=0.0001,"
+        "loss=0.2,duplicate=0.01,rounds_max=8,scrub_pause=0.1,scrub_rate=200000,"
+        "flush_seconds=0.02,part_bytes=300",
+        id="a-scrub-dropped-what-was-written-meanwhile",
+    ),
 ]
 
 

@@ -15,6 +15,7 @@ from racos.core.generations import Generations
 from racos.core.messages import Ask, Beat, Buffer
 from racos.core.peers import ANSWER_SECONDS_MAX
 from racos.core.quorum import bits
+from racos.node.log.keeper import ForKeeper
 from racos.node.peers import wire
 from racos.node.peers.relay_messages import ReadAsk, Relayed
 
@@ -154,7 +155,7 @@ class Guests:
             driver.values.serve(peer, message)
         elif isinstance(message, wire.FragmentReply):
             driver.values.reply(peer, message)
-        elif isinstance(message, wire.Behind | wire.StateRequest | wire.StateChunk):
+        elif isinstance(message, ForKeeper):
             driver.keeper.on_message(peer, message, driver.frontier)
         elif isinstance(message, wire.Sample) and message.asks:
             driver.proof.comparison.answer(peer, message)

@@ -125,7 +125,7 @@ class Recoder:
         try:
             descriptor = driver.catalog.descriptor(position)
         except Unreadable:
-            return  # named already; another member has it
+            return  # named already, and repaired by the next pass
         found = [
             (key, value)
             for key, value in batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane))

@@ -156,7 +156,7 @@ class Scrubber:
 
     def _segment(self, number: int) -> Generator[int, None, None]:
         with closing(self._log.scan(number, ahead_bytes=STEP_BYTES, may_wait=False)) as scan:
-            damaged = self._damaged
+            damaged, end = self._damaged, self._log.durable_size(number)
             if not (yield from self._read(scan, scan.header_intact)):
                 self._name(scan, 0, "the segment's header is damaged")
             try:
@@ -164,7 +164,7 @@ class Scrubber:
             except OSError as error:
                 self._name(scan, scan.offset, f"cannot be read: {error.strerror or error}")
             if self._damaged > damaged:
-                yield from self._by_place(scan)
+                yield from self._by_place(scan, end)
 
     def _read(self, scan: Scan, work: Callable[[], _T]) -> Generator[int, None, _T]:
         """What `work` reads, without waiting for the disk: that is done off this thread."""
@@ -218,15 +218,19 @@ class Scrubber:
                 return
             yield from self._fragments(scan, position, descriptor, found)
 
-    def _by_place(self, scan: Scan) -> Iterator[int]:
-        """All that the index names in a segment."""
+    def _by_place(self, scan: Scan, end: int) -> Iterator[int]:
+        """All that the index names in a segment, before `end`: where something was written later,
+        the scan may still have the zeros that were there."""
         key: bytes | None = entries.PREFIX
         while key is not None:
             named, key = self._catalog.named(key)
             yield _RECORD_BYTES * len(named)
             for position, entry in named:
-                parts = entry.fragments.items()
-                here = {i: p for i, p in parts if p and p[0].segment == scan.number}
+                here = {
+                    index: places
+                    for index, places in entry.fragments.items()
+                    if places and places[0].segment == scan.number and places[0].offset < end
+                }
                 if entry.descriptor.segment == scan.number or here:
                     yield from self._named(scan, position, entry.descriptor, here)
 
@@ -269,7 +273,7 @@ class Scrubber:
         try:
             check_fragment((yield from self._read(scan, partial(scan.read, place))), expected)
         except (BadFragment, OSError) as problem:
-            return problem
+            return None if records.is_shortage(problem) else problem  # the next pass will tell
         return None
 
     def _name(self, scan: Scan, offset: int, what: str) -> None:

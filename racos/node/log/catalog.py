@@ -24,7 +24,7 @@ from racos.node.growth.kept import read_kept
 from racos.node.log import entries
 from racos.node.log.entries import Entry
 from racos.node.log.history import Past
-from racos.node.log.records import LogReader, Unreadable
+from racos.node.log.records import LogReader, NotNow, Unreadable
 from racos.storage.log import Log, Place
 
 __all__ = ["Catalog", "Unreadable"]
@@ -58,6 +58,7 @@ class Catalog:
         "damaged",
         "dead",
         "dirty",
+        "dropped",
         "fresh_bytes",
         "generations",
         "live",
@@ -99,6 +100,7 @@ class Catalog:
         self.damaged: list[int] = []  # positions that lost a fragment since somebody took the list
         self.dead: list[int] = []  # positions to which nothing refers any more, likewise
         self.pruned: Callable[[int, int], None] | None = None  # told of `prune`'s arguments
+        self.dropped: Callable[[int], None] | None = None  # told of damaged batches' positions
 
     # -- what the log has --------------------------------------------------------------------------
 
@@ -231,7 +233,10 @@ class Catalog:
         """
         found: dict[int, bytes] = {}
         for index, place in self.places(position, value_index, want).items():
-            data = self.reading.fragment(position, index, place)
+            try:
+                data = self.reading.fragment(position, index, place)
+            except NotNow:
+                continue
             if data is None:
                 self.drop_fragment(position, index)
             else:
@@ -335,6 +340,8 @@ class Catalog:
         """Forget a fragment that failed verification: it is never served again."""
         if self._remove(position, [index]):
             self.damaged.append(position)
+            if self.dropped is not None:
+                self.dropped(position)
 
     def prune(self, position: int, keep: int) -> int:
         """Forget every fragment of a batch but one; returns how many bytes became dead."""

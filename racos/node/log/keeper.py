@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
 from racos.core.config import Change, Configs
 from racos.core.effects import Chunk
@@ -20,9 +20,11 @@ from racos.node.integrity.scrubber import Scrubber
 from racos.node.log.catalog import Catalog
 from racos.node.log.checkpoint import Checkpoint, read_applied, write_configs
 from racos.node.log.cleaner import Cleaner, SpaceStatistics
+from racos.node.log.descriptors import Descriptors
 from racos.node.log.records import values_per_fragment
 from racos.node.log.retention import Retention
 from racos.node.log.writer import LogWriter
+from racos.node.peers.fragment_messages import AboutDescriptors, DescriptorReply, DescriptorRequest
 from racos.node.peers.state_transfer import Receiver, Sender
 from racos.node.peers.wire import Behind, StateChunk, StateRequest
 from racos.node.requests.applier import Applier
@@ -30,6 +32,8 @@ from racos.storage.log import Appended, Replayed
 
 PATIENCE_SECONDS = 0.1  # of background work for its moment; then what needs none is done
 CLEANING_QUEUE_BYTES_MAX = 8 << 20  # above it nothing is rewritten until the disk has caught up
+
+ForKeeper: TypeAlias = Behind | StateRequest | StateChunk | AboutDescriptors
 
 
 class Send(Protocol):
@@ -43,6 +47,7 @@ class Keeper:
         "_applied",
         "_asked",
         "_changes",
+        "_descriptors",
         "_forgets",
         "_log",
         "_replayed",
@@ -83,6 +88,7 @@ class Keeper:
         self._applied = read_applied(common.shelf).position  # below it the index has all applied
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
         self._forgets = kit.forgets
+        self._descriptors = Descriptors(common, catalog, writer)
         self.configs = configs
         self.catalog = catalog
         self.retention = retention
@@ -159,13 +165,15 @@ class Keeper:
         if chunk.end > position:
             self._send(peer, chunk)
 
-    def on_message(
-        self, sender: int, message: Behind | StateRequest | StateChunk, frontier: int
-    ) -> None:
+    def on_message(self, sender: int, message: ForKeeper, frontier: int) -> None:
         if isinstance(message, StateRequest):
             self._answer(sender, message, frontier)
         elif isinstance(message, StateChunk):
             self.receiver.take(sender, message)
+        elif isinstance(message, DescriptorRequest):
+            self._descriptors.serve(sender, message)
+        elif isinstance(message, DescriptorReply):
+            self._descriptors.take(sender, message)
         else:
             self.receiver.behind(sender, message, frontier)
 
@@ -206,6 +214,8 @@ class Keeper:
             self.catalog.dirty = False
             self._shelf.commit(self._log.last_sequence)
         self.scrubber.tick(now)
+        if not self.is_cramped:
+            self._descriptors.tick(now)
         idle = self._forgets and not (self.sender.active or self.receiver.active)
         if idle and self._log.queued_bytes < CLEANING_QUEUE_BYTES_MAX:
             self.cleaner.tick(now, may_copy=not self.is_cramped)

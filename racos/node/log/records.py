@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable
 from enum import IntEnum
 from functools import lru_cache
@@ -55,6 +56,10 @@ def seal(descriptor: Buffer) -> bytes:
     replica that is behind applies what it is given. (Fragments are checked by their digests.)
     """
     return b"".join((descriptor, crc32c(descriptor).to_bytes(_CRC_BYTES, "little")))
+
+
+def sealed_size(descriptor: bytes) -> int:
+    return len(descriptor) + _CRC_BYTES
 
 
 def unseal(blob: bytes) -> bytes:
@@ -150,15 +155,25 @@ class Unreadable(Exception):
     """A batch's descriptor cannot be had from this log; one line says which and why."""
 
 
+class NotNow(Exception):
+    """The machine lacks what it takes to read a fragment, which says nothing about the fragment."""
+
+
+def is_shortage(error: Exception) -> bool:
+    """Whether a read has failed for want of file descriptors or memory."""
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
 class LogReader:
     """Parts of batches. `report` is told in one line, once each, of what is damaged or gone."""
 
-    __slots__ = ("_log", "_report", "_reported")
+    __slots__ = ("_log", "_report", "_reported", "damaged")
 
     def __init__(self, log: Log, report: Callable[[str], None]) -> None:
         self._log = log
         self._report = report
         self._reported: set[int] = set()  # positions whose descriptor was reported
+        self.damaged: dict[int, Place] = {}  # by position; see racos.node.log.descriptors
 
     def descriptor(self, position: int, place: Place) -> bytes:
         """A batch's descriptor, checked. Raises Unreadable."""
@@ -169,16 +184,25 @@ class LogReader:
             if position not in self._reported:
                 self._reported.add(position)
                 self._report(f"log.unreadable position={position} {where}")
+            if not is_shortage(error):
+                self.damaged[position] = place
             raise Unreadable(where) from None
 
+    def repaired(self, position: int) -> None:
+        """The log has that descriptor in a new place."""
+        del self.damaged[position]
+        self._reported.discard(position)
+
     def fragment(self, position: int, index: int, place: Place) -> bytes | None:
-        """A fragment of one value, not verified; None if it cannot be read."""
+        """A fragment of one value, not verified; None if it cannot be read. Raises NotNow."""
         try:
             return self._log.read(place)
         except (LogError, OSError) as error:
             where = f"{self._log.name(place.segment)}: offset {place.offset}"
             text = f"position={position} fragment={index} {where}: {_reason(error)}"
             self._report(f"log.unreadable {text}")
+            if is_shortage(error):
+                raise NotNow from error
             return None
 
     def now(self, place: Place) -> Buffer | None:

@@ -1,4 +1,4 @@
-"""How a member asks another one for fragments, and how it is answered."""
+"""How a member asks another one for fragments, or a descriptor, and how it is answered."""
 
 from __future__ import annotations
 
@@ -24,3 +24,17 @@ class FragmentReply(NamedTuple):
 
 
 AboutFragments: TypeAlias = FragmentRequest | FragmentReply
+
+
+class DescriptorRequest(NamedTuple):
+    """Please send the descriptor of that batch, if yours is sound."""
+
+    position: int
+
+
+class DescriptorReply(NamedTuple):
+    position: int
+    descriptor: bytes
+
+
+AboutDescriptors: TypeAlias = DescriptorRequest | DescriptorReply

@@ -103,7 +103,7 @@ class Sender:
         self._sessions[peer] = session
         try:
             found = self._chunk(session, request)
-        except Unreadable:  # named already; this replica has to be healed before it can help
+        except Unreadable:  # named already, and soon repaired: the peer begins again
             self.end(peer)
             return StateChunk(request.number, 0, (), last=True)
         if isinstance(found, _Long):

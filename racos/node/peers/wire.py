@@ -37,6 +37,7 @@ from racos.core.messages import (
 )
 from racos.core.quorum import bits
 from racos.node.peers import pay_parts, shorthand
+from racos.node.peers.fragment_messages import AboutDescriptors, DescriptorReply, DescriptorRequest
 from racos.node.peers.fragment_messages import FragmentReply as FragmentReply
 from racos.node.peers.fragment_messages import FragmentRequest as FragmentRequest
 from racos.node.peers.relay_messages import (
@@ -148,6 +149,7 @@ NodeMessage: TypeAlias = (
     | Chunk
     | FragmentRequest
     | FragmentReply
+    | AboutDescriptors
     | Behind
     | StateRequest
     | StateChunk
@@ -275,6 +277,15 @@ def _add_fragment_reply(frame: pb.Frame, reply: FragmentReply, blobs: list[Buffe
     blobs.extend(reply.fragments[index] for index in bits(held))
 
 
+def _add_descriptor_request(frame: pb.Frame, ask: DescriptorRequest, _blobs: list[Buffer]) -> None:
+    frame.descriptor_requests.append(ask.position)
+
+
+def _add_descriptor_reply(frame: pb.Frame, reply: DescriptorReply, blobs: list[Buffer]) -> None:
+    frame.descriptor_replies.append(reply.position)
+    blobs.append(reply.descriptor)
+
+
 def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.name = hello.name
     frame.hello.client_urls.extend(hello.client_urls)
@@ -373,6 +384,8 @@ _ADD: dict[type, Callable[[pb.Frame, Any, list[Buffer]], None]] = {
     Chunk: _add_chunk,
     FragmentRequest: _add_fragment_request,
     FragmentReply: _add_fragment_reply,
+    DescriptorRequest: _add_descriptor_request,
+    DescriptorReply: _add_descriptor_reply,
     Hello: _add_hello,
     Relayed: _add_relayed,
     Declined: _add_declined,
@@ -536,6 +549,14 @@ def _fragment_requests(
     ]
 
 
+def _descriptor_requests(at: Sequence[int], _blobs: _Blobs, _total: int) -> list[DescriptorRequest]:
+    return [DescriptorRequest(position) for position in at]
+
+
+def _descriptor_replies(at: Sequence[int], blobs: _Blobs, _total: int) -> list[DescriptorReply]:
+    return [DescriptorReply(position, bytes(next(blobs))) for position in at]
+
+
 def _beat(beat: pb.Beat, _blobs: _Blobs, _total: int) -> list[Beat]:
     return [Beat(beat.round, beat.frontier, beat.whole, beat.epoch, beat.back)]
 
@@ -658,6 +679,8 @@ _READERS: dict[str, Callable[[Any, _Blobs, int], Sequence[NodeMessage]]] = {
     "behind": _behind,
     "state_request": _state_request,
     "state_chunk": _state_chunk,
+    "descriptor_requests": _descriptor_requests,
+    "descriptor_replies": _descriptor_replies,
 }
 _NUMBERS = {field.name: field.number for field in pb.Frame.DESCRIPTOR.fields}
 _READ = {_NUMBERS[name]: reader for name, reader in _READERS.items()}
