@@ -6,6 +6,7 @@ name of its target package, so that the generated imports are right as they come
 
 from __future__ import annotations
 
+import re
 import sys
 from pathlib import Path
 
@@ -39,6 +40,7 @@ def generate(output: Path, root: Path = ROOT) -> list[Path]:
             _prepend(output / path, _MYPY_NOTE)
         elif path.stem.endswith("_grpc"):
             _prepend(output / path, "# mypy: ignore-errors\n")
+            _ask_for_declared_grpc(output / path, root)
     _use_own_pool(output / TARGETS["etcd"])
     return written
 
@@ -70,6 +72,12 @@ def _run_protoc(
 
 def _prepend(path: Path, line: str) -> None:
     path.write_text(line + path.read_text())
+
+
+def _ask_for_declared_grpc(path: Path, root: Path) -> None:
+    """A stub refuses a grpcio that is older than its generator, though setup.cfg may allow it."""
+    (least,) = re.findall(r"grpcio>=(\S+)", (root / "setup.cfg").read_text())
+    path.write_text(re.sub(r"(?<=GRPC_GENERATED_VERSION = ')[^']+", least, path.read_text()))
 
 
 def _use_own_pool(folder: Path) -> None:

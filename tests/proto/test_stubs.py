@@ -12,9 +12,7 @@ import pytest
 from proto.generate import ROOT, generate
 
 # The versions of the generator that wrote a stub; the rest must not differ.
-_VERSIONS = re.compile(
-    r"^# Protobuf Python Version: .*$|^GRPC_GENERATED_VERSION = .*$|^    \d+,$", re.MULTILINE
-)
+_VERSIONS = re.compile(r"^# Protobuf Python Version: .*$|^    \d+,$", re.MULTILINE)
 
 
 @pytest.mark.slow
