@@ -113,9 +113,23 @@ def test_what_is_written_while_a_damaged_segment_is_read_is_not_taken_for_damage
         cluster.do(number % 3, Put(b"later%d" % number, value(number)))
     assert figures(cluster, 0).passes == 0
     for lane in range(3):
-        cluster.run(30.0, lambda at=lane: figures(cluster, at).passes)
+        cluster.run(30.0, lambda at=lane: figures(cluster, at).progress == 1)
+        assert figures(cluster, lane).passes == 1
     assert [figures(cluster, lane).damaged_records for lane in range(3)] == [1, 1, 1]
     assert [figures(cluster, lane).dropped_fragments for lane in range(3)] == [0, 0, 0]
+
+
+def test_one_pass_heals_a_fragment_that_went_bad_with_its_descriptor() -> None:
+    """A bad sector takes both."""
+    cluster = filled(Scrubbing(bytes_per_second=0))
+    driver = cluster.driver(1)
+    position, _, fragment = driver.catalog.held_places()[0]
+    for place in (fragment, driver.catalog.descriptor_place(position)):
+        flip(cluster, 1, f"{place.segment:016x}.log", place.offset)
+    driver.keeper.scrubber.limits = Scrubbing(bytes_per_second=1 << 20)
+    passes(cluster, 1, 1)
+    cluster.run(1.0)
+    assert figures(cluster, 1).dropped_fragments == driver.healer.statistics().healed == 1
 
 
 def test_damaged_descriptors_and_headers_are_named() -> None:

@@ -3,7 +3,8 @@
 One pass looks at all segments that were there when it began: each record against its checksum, each
 fragment that is needed against its digest in the descriptor. In a segment in which any record is
 damaged nothing but places is trusted: all that the index names in it is looked at by place. A
-damaged fragment is dropped, and the healer makes it good; everything else is named.
+damaged fragment is dropped, and the healer makes it good; a damaged descriptor is fetched from
+another member (racos.node.log.descriptors); everything else is named.
 
 Small steps, from the driver's tick: at most `bytes_per_second`, and about a quarter of a megabyte
 between two looks at the allowance, which takes some tenths of a millisecond to check. What is not
@@ -15,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeAlias, TypeVar
 
 from google.protobuf.message import DecodeError
 
@@ -32,9 +33,11 @@ from racos.storage.record import body_crc
 from racos.storage.scan import Stored
 
 STEP_BYTES = 256 << 10
+REPAIR_SECONDS = 3.0  # that a pass waits for a segment's descriptors; the next one tries again
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 
 _T = TypeVar("_T")
+_Places: TypeAlias = dict[int, tuple[Place, ...]]  # of fragments, by index: one for each value
 
 
 class Scrubbing(NamedTuple):
@@ -129,7 +132,8 @@ class Scrubber:
         ended, running = self._ended_at, self._work is not None
         return ScrubStatistics(
             passes=self._passes,
-            progress=min(1.0, self._done_bytes / self._all_bytes) if running else 1.0,
+            # Damaged segments are read twice, which nobody knew at the beginning.
+            progress=min(0.99, self._done_bytes / self._all_bytes) if running else 1.0,
             since_seconds=-1.0 if ended is None else self._now - ended,
             read_bytes=self._read_bytes,
             damaged_records=self._damaged,
@@ -222,6 +226,7 @@ class Scrubber:
         """All that the index names in a segment, before `end`: where something was written later,
         the scan may still have the zeros that were there."""
         key: bytes | None = entries.PREFIX
+        unknown: dict[int, _Places] = {}  # by position: their descriptors are damaged
         while key is not None:
             named, key = self._catalog.named(key)
             yield _RECORD_BYTES * len(named)
@@ -231,21 +236,28 @@ class Scrubber:
                     for index, places in entry.fragments.items()
                     if places and places[0].segment == scan.number and places[0].offset < end
                 }
-                if entry.descriptor.segment == scan.number or here:
-                    yield from self._named(scan, position, entry.descriptor, here)
+                is_here = entry.descriptor.segment == scan.number or here
+                if is_here and not (yield from self._named(scan, position, here)):
+                    unknown[position] = here
+        until = self._now + REPAIR_SECONDS
+        for position, here in unknown.items():
+            while position in self._catalog.reading.damaged and self._now < until:
+                self._allowance = 0  # until the next tick
+                yield 0
+            yield from self._named(scan, position, here)
 
-    def _named(
-        self, scan: Scan, position: int, place: Place, here: dict[int, tuple[Place, ...]]
-    ) -> Iterator[int]:
+    def _named(self, scan: Scan, position: int, here: _Places) -> Generator[int, None, bool]:
+        """Whether these fragments could be told good from bad."""
         try:
             descriptor = self._catalog.descriptor(position)
         except Unreadable:
-            return  # the catalog has named it; its fragments cannot be told good from bad
-        yield place.length
+            return False  # the catalog has named it
+        yield len(descriptor)
         yield from self._fragments(scan, position, descriptor, here)
+        return True
 
     def _fragments(
-        self, scan: Scan, position: int, descriptor: bytes, found: dict[int, tuple[Place, ...]]
+        self, scan: Scan, position: int, descriptor: bytes, found: _Places
     ) -> Iterator[int]:
         """Check those of them that are needed here; drop what is not what the descriptor says."""
         try:
