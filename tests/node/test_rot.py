@@ -144,6 +144,30 @@ def test_values_are_coded_anew_though_a_member_has_rotten_descriptors(rotten) ->
     assert cluster.value(rotten, b"k7") == value(7, 900)
 
 
+def test_descriptors_are_repaired_once_there_is_room_and_some_at_a_time(monkeypatch) -> None:
+    monkeypatch.setattr("racos.node.log.descriptors.ASKED_MAX", 5)
+    cluster = filled(300)
+    cluster.start(2)
+    cluster.run(3.0)
+    driver = cluster.driver(0)
+    driver.keeper.is_cramped = True
+    for position in {position for position, _, _ in driver.catalog.held_places()}:
+        rot_descriptor(cluster.disks[0], driver.catalog, position)
+        with pytest.raises(Unreadable):
+            driver.catalog.descriptor(position)
+
+    def repaired():
+        return sum("log.repaired" in line for line in cluster.reports)
+
+    cluster.run(1.0)
+    assert repaired() == 0
+    driver.keeper.is_cramped = False
+    cluster.run(1.0, repaired)
+    assert repaired() == 5
+    cluster.run(1.0)
+    assert repaired() == KEYS
+
+
 @pytest.mark.parametrize("what", ["not asked for", "of another length"])
 def test_a_descriptor_that_is_not_the_one_that_is_missed_is_not_kept(what) -> None:
     cluster = filled(300)

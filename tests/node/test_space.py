@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from contextlib import closing
 
 import pytest
 
@@ -15,6 +16,7 @@ from racos.core.messages import (
 )
 from racos.node.log.catalog import GRACE_SECONDS
 from racos.node.log.cleaner import Space
+from racos.pb import log_pb2 as pb
 from tests.node.site import ME, SEGMENT, SPACE, TOTAL, Site
 
 PAST_GRACE = GRACE_SECONDS + 1.0
@@ -213,6 +215,24 @@ def test_no_bit_in_the_header_of_a_record_stops_the_rewriting() -> None:
         assert any(f"log.damaged segment={place.segment}" in line for line in site.reports)
         assert site.keeper.catalog.held(5) or site.keeper.catalog.damaged == [5]
         assert site.keeper.catalog.descriptor_place(0).segment > 1, "the others were moved"
+
+
+def test_nor_does_a_header_that_names_a_round_beyond_all() -> None:
+    site = filled()
+    place = site.keeper.catalog.descriptor_place(5)
+    with closing(site.log.scan(place.segment)) as scan:
+        stored = next(each for each in iter(scan.next, None) if place in each.blob_places)
+    header = pb.PayRecord(lane=1, round=(1 << 63) - 1).SerializeToString()
+    assert len(header) == len(stored.header)
+    name = f"{place.segment:016x}.log"
+    content = bytearray(site.disk.content(name))
+    content[stored.body : stored.body + len(header)] = header
+    site.disk.overwrite(name, bytes(content))
+    for position in (*range(5), *range(6, 50)):
+        site.drop(position)
+    site.clean(PAST_GRACE)
+    assert any(f"log.damaged segment={place.segment}" in line for line in site.reports)
+    assert site.keeper.catalog.held(5)
 
 
 def test_surplus_fragments_and_their_bytes_go() -> None:

@@ -265,3 +265,16 @@ def test_wrong_use_is_caught() -> None:
     with pytest.raises(LogError, match="are not there"):
         log.read(Place(1, 512, 1))
     log.close()
+
+
+def test_what_is_queued_or_in_flight_is_not_called_durable() -> None:
+    log, _ = open_log(MemDisk(random.Random(0)))
+    log.append(1, b"first", [bytes(100)])
+    commit(log)
+    (place,) = log.append(1, b"second", [bytes(100)]).blobs
+    before = log.durable_size(1)
+    batch = log.take()
+    assert log.durable_size(1) == before <= place.offset
+    batch.run()
+    log.done(batch)
+    assert log.durable_size(1) >= place.offset + place.length
