@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 DIRECT: Final = "racos.direct"  # the extension's name
-_STATUS_OK: Final = (b":status", b"200")
 
 
 class Sink(Protocol):
@@ -114,10 +113,10 @@ class HttpStream:
 
     # Before the application starts.
 
-    def begin(self, fields: tuple[Field, ...]) -> None:
+    def begin(self, status: int, fields: Iterable[Field]) -> None:
         """Send the head of the answer, which has to be the application's too."""
         self._started = True
-        block = _block((_STATUS_OK, *fields))
+        block = _block(((b":status", b"%d" % status), *fields))
         self._connection.out.send(frame(HEADERS, END_HEADERS, self._number, block))
 
     def skip(self) -> None:
@@ -196,12 +195,8 @@ class HttpStream:
 
     def _start(self, event: Any) -> None:
         self._has_trailers = bool(event.get("trailers", False))
-        if self._started:
-            return  # by `begin`
-        self._started = True
-        status = (b":status", b"%d" % event["status"])
-        block = _block((status, *[(bytes(n), bytes(v)) for n, v in event.get("headers", ())]))
-        self._connection.out.send(frame(HEADERS, END_HEADERS, self._number, block))
+        if not self._started:
+            self.begin(event["status"], [(bytes(n), bytes(v)) for n, v in event.get("headers", ())])
 
     async def _send_body(self, body: bytes, more: bool) -> None:
         if body:

@@ -14,14 +14,13 @@ from etcdshim.http2.head import Head
 from etcdshim.http2.stream import HttpStream
 from etcdshim.rpc.asgi import STREAM_HEADERS, GrpcApp
 from etcdshim.rpc.call import Call, Streaming, parse
-from etcdshim.rpc.unary import is_grpc, status_of
+from etcdshim.rpc.unary import is_call, status_of
 from etcdshim.rpc.wire import (
     CANCELLED,
     OK,
-    PREFIX_BYTES,
+    FrameReader,
     GrpcError,
     frame,
-    pack_prefix,
     parse_timeout,
     status_fields,
 )
@@ -36,7 +35,7 @@ class Preludes:
 
     def __init__(self, app: GrpcApp) -> None:
         self.counts = app.counts
-        self.limit = app.limits.max_request_bytes
+        self.reader = FrameReader(app.limits.max_request_bytes, "")  # it is never fed
         self._routes = {
             path.encode("latin-1"): (path, route)
             for path, route in app.routes.items()
@@ -72,7 +71,7 @@ class Preludes:
 
 
 def _is_usual(head: Head) -> bool:
-    if head.method != b"POST" or not is_grpc(head.headers.get(b"content-type", b"")):
+    if not is_call(head):
         return False
     try:
         return head.timeout is None or parse_timeout(head.timeout) >= _TIMEOUT_SECONDS_MIN
@@ -96,7 +95,7 @@ class _Prelude(Call):
         self._preludes = preludes
         self._route = route
         self._stream = stream
-        stream.begin(STREAM_HEADERS)
+        stream.begin(200, STREAM_HEADERS)
         stream.on_change = self._go_on
 
     def hand_over(self) -> None:
@@ -120,11 +119,11 @@ class _Prelude(Call):
 
     def _ask(self, body: bytes) -> None:
         self._is_asked = True
-        size, first = len(body) - PREFIX_BYTES, self._route.first
+        message, first = self._preludes.reader.whole(body), self._route.first
         assert first is not None
         try:
-            if 0 <= size <= self._preludes.limit and body.startswith(pack_prefix(size)):
-                first(parse(self._route.request, body[PREFIX_BYTES:], ""), self, self._answer)
+            if message is not None:
+                first(parse(self._route.request, message, ""), self, self._answer)
                 return
         except GrpcError:
             pass  # the handler will say so

@@ -263,8 +263,7 @@ class UnaryCalls:
     def route(self, head: Head) -> Any:
         """Path and route of a call, if it is a unary one that can be served here."""
         path, route = self._routes.get(head.path, ("", None))
-        content_type = head.headers.get(b"content-type", b"")
-        if route is None or not is_grpc(content_type) or head.method != b"POST":
+        if route is None or not is_call(head):
             return None
         return path, route
 
@@ -304,6 +303,11 @@ def only_message(message: bytes | None, reader: FrameReader) -> bytes:
     if not reader.empty:
         raise GrpcError(INTERNAL, TWO_REQUESTS)
     return message
+
+
+def is_call(head: Head) -> bool:
+    """Whether a request comes as gRPC wants it."""
+    return head.method == b"POST" and is_grpc(head.headers.get(b"content-type", b""))
 
 
 def is_grpc(content_type: bytes) -> bool:

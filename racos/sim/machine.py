@@ -139,8 +139,7 @@ class Machine:
         self.sync_factor = 1.0  # of the usual time of a sync
         self.sync_fails = False  # the next one does
         self.reports: list[str] = []
-        self.is_rotten = False  # bits of what was synced have flipped
-        self._flipped: set[int] = set()  # the positions of the batches whose fragments those were
+        self.rotten: set[int] = set()  # positions of batches in which synced bits have flipped
         self.has_refused = False  # to start, because of that
         self.disk = SimDisk(random.Random(f"disk {lane} {options.seed}"))
         if options.loses_disks:  # the cluster is not new: nobody wonders at the first start
@@ -197,7 +196,7 @@ class Machine:
             self._die(power=False, why=f"no space to start: {error}")
             return
         except LogError as error:
-            if not self.is_rotten:
+            if not self.rotten:
                 raise Violation("boot", f"n{self.lane} cannot start: {error}") from error
             self.has_refused = True  # damage is named, and nothing is cut off
             return
@@ -363,7 +362,7 @@ class Machine:
         driver.catalog.dropped = self._check_drop
 
     def _check_drop(self, position: int) -> None:
-        if position not in self._flipped:
+        if position not in self.rotten:
             raise Violation("drops", f"n{self.lane} drops a sound fragment of slot {position}")
 
     def kill(self, *, power: bool, why: str) -> None:
@@ -401,8 +400,7 @@ class Machine:
         at = place.offset + source.randrange(place.length)
         if not self.disk.flip(segment_name(place.segment), at, 1 << source.randrange(8)):
             return ""
-        self.is_rotten = True
-        self._flipped.add(position)
+        self.rotten.add(position)
         return f"fragment {index} of slot {position} on n{self.lane}"
 
     def transitions(self) -> Counter[str]:

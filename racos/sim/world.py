@@ -202,8 +202,8 @@ class World:
             stay = [lane for lane in lost if self._source.random() < 0.7]
             stay = [lane for lane in stay if not self.machines[lane].is_leaving]
             return tuple(sorted(self._source.sample(there, len(there) - gone) + stay))
-        rotten = [machine for machine in self.machines if machine.is_rotten]
-        sound = [machine.lane for machine in self.machines if not machine.is_rotten]
+        rotten = [machine for machine in self.machines if machine.rotten]
+        sound = [machine.lane for machine in self.machines if not machine.rotten]
         size = self._source.randint(self.quorum.answers, self.options.nodes) - len(rotten)
         core = self._source.sample(sound, max(size, self.quorum.answers))
         core += [machine.lane for machine in rotten if machine.driver is not None]
@@ -234,7 +234,7 @@ class World:
             if machine.driver is None:
                 machine.start()
         for watcher in self.watchers:
-            watcher.settle(next(lane for lane in core if not self.machines[lane].is_rotten))
+            watcher.settle(next(lane for lane in core if not self.machines[lane].rotten))
         return core
 
     def _judge(self, core: tuple[int, ...]) -> None:
