@@ -29,7 +29,7 @@ ANSWER_BYTES_MAX = 256 << 20
 _OPTIONS: list[tuple[str, int]] = [
     ("grpc.enable_retries", 0),  # a write sent twice would be our fault
     ("grpc.initial_reconnect_backoff_ms", 50),
-    ("grpc.min_reconnect_backoff_ms", 50),
+    ("grpc.min_reconnect_backoff_ms", round(1000 * CALL_SECONDS)),  # to make a connection
     ("grpc.max_reconnect_backoff_ms", 100),
     ("grpc.max_receive_message_length", ANSWER_BYTES_MAX),
     ("grpc.use_local_subchannel_pool", 1),  # each client its own connection

@@ -9,8 +9,9 @@ import pytest
 
 from cluster.supervisor import LocalCluster
 from tests.robustness.checks import check_order
+from tests.robustness.client import Client
 from tests.robustness.collector import collectors
-from tests.robustness.faults import read_while_frozen
+from tests.robustness.faults import freeze, read_while_frozen
 from tests.robustness.history import Kind, Operation, Outcome
 from tests.robustness.load import PATIENCE, PUTS, Load
 from tests.robustness.verify import assert_sound, endpoints, first_difference
@@ -68,3 +69,11 @@ async def test_a_node_that_slept_for_ten_seconds_serves_nothing_stale(three: Loc
     assert waited, "no read was answered: nothing was tested"
     limit = GAP_MS_MAX + usual  # what the machine itself does to everybody
     assert_time(max(asleep, awake), limit, "longest gap of the others, ms")
+
+
+async def test_a_client_that_connects_during_a_short_pause_is_answered() -> None:
+    """A busy machine makes such pauses, and no test may count them as failed calls."""
+    with LocalCluster(1) as cluster:
+        async with Client("n1", cluster.endpoint("n1"), []) as client:
+            _, get = await asyncio.gather(freeze(cluster, "n1", 0.3), client.get("k"))
+    assert get.outcome is Outcome.OK, get.error
