@@ -7,6 +7,8 @@ what another needs to see that a batch is covered).
 
 from __future__ import annotations
 
+from operator import attrgetter
+
 from racos.core.messages import UNSURE, Decide, Hold, Pay, Payload, State, Vote
 from racos.core.outbox import Outbox
 from racos.core.quorum import Quorum
@@ -24,14 +26,22 @@ class Repeater:
         self._outbox = outbox
 
     def say_all(self, peer: int, span: int = 1 << 62) -> None:
-        """Tell one replica about the slots from the frontier on, at most `span` of them."""
+        """Tell one replica about `span` slots from the frontier on, and about those without a
+        batch beyond them. These weigh little, and one lost message may have been about dozens of
+        them: each span of those would cost another question, and the pause before it.
+        """
         for lane in self._window.lanes:
             for link in lane.proofs():
                 self._outbox.send(peer, link)
         end = self._window.frontier + span
+        beyond = []
         for position, slot in sorted(self._window.slots.items()):
             if position < end:
                 self._say_slot(peer, slot)
+            elif slot.payload is None:
+                beyond.append(slot)
+        for slot in sorted(beyond, key=attrgetter("lane")):  # so that the outbox joins rounds
+            self._say_slot(peer, slot)
 
     def _say_slot(self, peer: int, slot: Slot) -> None:
         lane, round_ = slot.lane, slot.round

@@ -271,6 +271,19 @@ def test_one_that_is_stuck_asks_everyone_when_the_most_advanced_does_not_answer(
     assert asked[-1] == ALL
 
 
+def test_one_answer_makes_up_for_a_lost_word_about_many_rounds() -> None:
+    """Of batches, which are heavy, it has the first rounds only."""
+    replica = make(window=128)
+    replica.peer_down(1)
+    hear(replica, 2, Pay(2, 20, 19, INLINE, 0))
+    replica.tick(0.01)
+    lost = State(1, 0, 52, 0, 0, 0)
+    assert (ALL, lost) in sync(replica, replica.take_effects()).sends
+    said = [message for _, message in hear(replica, 2, Ask(1)).sends]
+    assert any(type(each) is State and each.first <= 9 and each.last == 52 for each in said)
+    assert not any(isinstance(message, Pay) for message in said)
+
+
 def test_one_that_is_stuck_does_not_ask_who_is_silent() -> None:
     """However far ahead that one was: its connection may stand for long."""
     replica = make()

@@ -171,6 +171,15 @@ PINNED = [
         "flush_seconds=0.02,part_bytes=300",
         id="a-scrub-dropped-what-was-written-meanwhile",
     ),
+    pytest.param(
+        6100083,
+        "seconds=6,calls=300,faults=duplicate+partition+clog+power_all+slow_disk+pause+adversary,"
+        "fault_every=1,clients=2,watchers=1,ttl=2,think=0.005,keys=20,reads=0.2,swaps=0.8,large=0,"
+        "large_bytes=600,compactions=0.05,sync=0.0005,turn=0.002,timer=0.04,duplicate=0.5,"
+        "segment_bytes=16384,rounds_max=128,suspect_after=0.1,lane_off_after=0.1,"
+        "flush_seconds=0.3,part_bytes=5000",
+        id="a-lost-zero-about-many-rounds-was-learnt-eight-at-a-time",
+    ),
 ]
 
 
