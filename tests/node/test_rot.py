@@ -318,3 +318,11 @@ def test_a_machine_that_is_short_of_something_drops_no_fragment(monkeypatch, cod
     cluster.run(1.0)
     assert outcomes == [value(0, 300)]
     assert [cluster.driver(lane).healer.statistics().healed for lane in range(3)] == [0, 0, 0]
+    said = [line for line in cluster.reports if "log.unreadable" in line and "fragment=" in line]
+    assert len(said) == 3, "once by each member"
+    position = driver.catalog.held_places()[0][0]
+    assert driver.catalog.fragments(position, 0, -1)
+    cluster.reports.clear()
+    monkeypatch.setattr(driver.log, "read", failing)
+    assert not driver.catalog.fragments(position, 0, -1)
+    assert len(cluster.reports) == 1, "and once the next time"

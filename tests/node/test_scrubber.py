@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import random
 
 import pytest
@@ -10,6 +12,8 @@ from racos.mvcc.command import Compact, Put
 from racos.node.integrity.scrubber import STEP_BYTES, Scrubbing, ScrubStatistics
 from racos.node.log.catalog import GRACE_SECONDS
 from racos.storage.log import Place, Scan
+from racos.storage.memdisk import MemFile
+from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
 
 KEYS = 30
@@ -49,6 +53,18 @@ def flip(cluster: Cluster, lane: int, name: str, offset: int) -> None:
     content = bytearray(cluster.disks[lane].content(name))
     content[offset] ^= 8
     cluster.disks[lane].overwrite(name, bytes(content))
+
+
+def bad_sector(monkeypatch, cluster: Cluster, lane: int, place: Place, code=errno.EIO) -> None:
+    """Every read fails that takes in the last byte of this place."""
+    inode, read = cluster.disks[lane].open(segment_name(place.segment))._inode, MemFile.read
+
+    def failing(file: MemFile, offset: int, length: int) -> bytes:
+        if file._inode is inode and offset < place.offset + place.length <= offset + length:
+            raise OSError(code, os.strerror(code))
+        return read(file, offset, length)
+
+    monkeypatch.setattr(MemFile, "read", failing)
 
 
 def damages(cluster: Cluster) -> list[str]:
@@ -155,28 +171,22 @@ def test_a_sector_that_is_gone_is_damage_and_does_not_end_the_node(
 ) -> None:
     cluster = filled()
     driver = cluster.driver(1)
-    _, _, place = driver.catalog.held_places()[0]
-    scan, read = driver.log.scan, Scan.read
-    mine: list[Scan] = []
-
-    def broken(self: Scan, wanted: Place) -> bytes:
-        if self in mine and wanted == place:
-            raise OSError(5, "Input/output error")
-        return read(self, wanted)
+    _, _, place = driver.catalog.held_places()[2]
+    assert driver.catalog.held_places()[0][2].segment == place.segment
+    scan = driver.log.scan
 
     def gone(number: int, *, ahead_bytes: int = 0, may_wait: bool = True) -> Scan:
         if number == place.segment + 1:
             raise FileNotFoundError(2, "No such file or directory")
-        mine.append(scan(number, ahead_bytes=ahead_bytes, may_wait=may_wait))
-        return mine[-1]
+        return scan(number, ahead_bytes=ahead_bytes, may_wait=may_wait)
 
-    monkeypatch.setattr(Scan, "read", broken)
+    bad_sector(monkeypatch, cluster, 1, place)
     monkeypatch.setattr(driver.log, "scan", gone)
     passes(cluster, 1, 1)
     cluster.run(2.0)
     assert any("Input/output error" in line for line in damages(cluster))
     assert any("No such file" in line for line in damages(cluster))
-    assert driver.healer.statistics().healed >= 1
+    assert driver.healer.statistics().healed == 1, "not those that are read along with it"
     assert driver.healer.statistics().missing == 0
 
 

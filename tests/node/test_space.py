@@ -178,26 +178,6 @@ def test_nothing_goes_before_the_index_is_durable() -> None:
     assert 1 not in site.log.segments
 
 
-def test_damage_found_while_rewriting_is_named_and_not_copied() -> None:
-    site = filled()
-    entry = site.keeper.catalog.settled(5)
-    assert entry is not None
-    place = entry.fragments[ME][0]
-    name = f"{place.segment:016x}.log"
-    content = bytearray(site.disk.content(name))
-    content[place.offset + 7] ^= 1
-    site.disk.overwrite(name, bytes(content))
-    for position in range(1, 50):
-        if position != 5:
-            site.drop(position)
-    site.clean(PAST_GRACE)
-    assert site.keeper.catalog.held(5) == 0
-    assert site.keeper.catalog.damaged == [5]
-    assert any(f"segment={place.segment} slot=5" in line for line in site.reports)
-    assert place.segment in site.log.segments, "its descriptor is still there"
-    assert site.keeper.catalog.held(0) == 1 << ME
-
-
 @pytest.mark.slow
 def test_no_bit_in_the_header_of_a_record_stops_the_rewriting() -> None:
     """The node would end, and again after each start. That only the head is checked at first spares

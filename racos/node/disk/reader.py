@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from functools import partial
 from queue import SimpleQueue
-from typing import Protocol
+from typing import Protocol, TypeVar
 
+from racos.storage.ahead import NotYet
 from racos.storage.scan import Scan
+from racos.storage.segment import Place
 
 THREADS = 4  # what a disk can do at once, more or less
 
+_T = TypeVar("_T")
 _Job = tuple[Callable[[], None], Callable[[], None]]
 
 
@@ -77,6 +80,23 @@ class Fetching:
         self.busy = True
         scan.file.begin()
         self._reader.start(scan.file.fetch, partial(self._done, scan))
+
+    def read(self, scan: Scan, work: Callable[[], _T]) -> Generator[int, None, _T]:
+        """What `work` reads of the scan. Yields 0, and is to go on when this is not `busy`."""
+        while True:
+            try:
+                return work()
+            except NotYet:
+                self.start(scan)
+            yield 0
+
+    def blob(self, scan: Scan, place: Place) -> Generator[int, None, bytes]:
+        """Likewise. OSError only if these very bytes cannot be read: a scan reads ahead, and may
+        meet a bad sector there."""
+        try:
+            return (yield from self.read(scan, partial(scan.read, place)))
+        except OSError:
+            return (yield from self.read(scan, partial(scan.file.read, place.offset, place.length)))
 
     def _done(self, scan: Scan) -> None:
         self.busy = False

@@ -13,10 +13,10 @@ in memory is read off the node's loop; only behind a damaged head the loop waits
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Generator, Iterator
 from contextlib import closing
 from functools import partial
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple, TypeAlias
 
 from google.protobuf.message import DecodeError
 
@@ -27,7 +27,6 @@ from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.requests import batch_codec
-from racos.storage.ahead import NotYet
 from racos.storage.log import Place, Scan
 from racos.storage.record import body_crc
 from racos.storage.scan import Stored
@@ -36,7 +35,6 @@ STEP_BYTES = 256 << 10
 REPAIR_SECONDS = 3.0  # that a pass waits for a segment's descriptors; the next one tries again
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 
-_T = TypeVar("_T")
 _Places: TypeAlias = dict[int, tuple[Place, ...]]  # of fragments, by index: one for each value
 
 
@@ -161,30 +159,21 @@ class Scrubber:
     def _segment(self, number: int) -> Generator[int, None, None]:
         with closing(self._log.scan(number, ahead_bytes=STEP_BYTES, may_wait=False)) as scan:
             damaged, end = self._damaged, self._log.durable_size(number)
-            if not (yield from self._read(scan, scan.header_intact)):
-                self._name(scan, 0, "the segment's header is damaged")
             try:
+                if not (yield from self._fetching.read(scan, scan.header_intact)):
+                    self._name(scan, 0, "the segment's header is damaged")
                 yield from self._records(scan)
             except OSError as error:
                 self._name(scan, scan.offset, f"cannot be read: {error.strerror or error}")
             if self._damaged > damaged:
                 yield from self._by_place(scan, end)
 
-    def _read(self, scan: Scan, work: Callable[[], _T]) -> Generator[int, None, _T]:
-        """What `work` reads, without waiting for the disk: that is done off this thread."""
-        while True:
-            try:
-                return work()
-            except NotYet:
-                self._fetching.start(scan)
-            yield 0
-
     def _records(self, scan: Scan) -> Iterator[int]:
         while True:
-            stored = yield from self._read(scan, scan.next)
+            stored = yield from self._fetching.read(scan, scan.next)
             if stored is not None:
                 yield from self._record(scan, stored)
-            elif (yield from self._read(scan, lambda: scan.ended)):
+            elif (yield from self._fetching.read(scan, lambda: scan.ended)):
                 return
             else:
                 self._name(scan, scan.offset, f"record {scan.sequence} cannot be read")
@@ -196,7 +185,7 @@ class Scrubber:
         crc, offset, end = scan.salt, stored.body, stored.body + stored.head.body_length
         yield _RECORD_BYTES
         while offset < end:
-            piece = yield from self._read(scan, partial(scan.piece, offset, end - offset))
+            piece = yield from self._fetching.read(scan, partial(scan.piece, offset, end - offset))
             if not piece:
                 break
             crc = body_crc(piece, crc)
@@ -214,7 +203,7 @@ class Scrubber:
         position = self._catalog.position(record)
         if values and self._catalog.known(position) is not None:
             found = entries.joined(record.held, stored.blob_places, values)
-            sealed = yield from self._read(scan, partial(scan.read, stored.blob_places[0]))
+            sealed = yield from self._fetching.read(scan, partial(scan.read, stored.blob_places[0]))
             try:
                 descriptor = records.unseal(sealed)
             except records.BadDescriptor as error:
@@ -283,7 +272,7 @@ class Scrubber:
     ) -> Generator[int, None, Exception | None]:
         """What is wrong with a fragment."""
         try:
-            check_fragment((yield from self._read(scan, partial(scan.read, place))), expected)
+            check_fragment((yield from self._fetching.blob(scan, place)), expected)
         except (BadFragment, OSError) as problem:
             return None if records.is_shortage(problem) else problem  # the next pass will tell
         return None

@@ -9,22 +9,25 @@ as the originals once the index is durable, and not before; so the segment goes 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
 from racos.core.messages import Payload, PayRecord
-from racos.core.quorum import bits
 from racos.node.common import Common
 from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import GRACE_SECONDS, Catalog
 from racos.node.log.retention import Retention, write_start
+from racos.node.log.salvage import Salvage
 from racos.node.log.writer import LogWriter
 from racos.storage.ahead import NotYet
 from racos.storage.log import Scan
 from racos.storage.scan import Stored
 
+RETRY_SECONDS = 5.0  # until a segment that could not be emptied is tried again; doubles each time
+_RETRY_SECONDS_MAX = 3600.0
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 # Copied in one go: each is written and synced before what clients write next. At the usual pace of
 # the ticks this is as much as the usual rate allows.
@@ -74,6 +77,8 @@ class Cleaner:
         "_report",
         "_retention",
         "_rewritten",
+        "_salvage",
+        "_salvaging",
         "_scan",
         "_shelf",
         "_writer",
@@ -101,7 +106,9 @@ class Cleaner:
         self._scan: Scan | None = None  # of the segment that is being emptied
         self._record: Stored | None = None  # of it, which is being copied
         self._emptying = 0
-        self._given_up: set[int] = set()  # segments that could not be emptied: damage in them
+        self._salvage = Salvage(catalog, writer, self._fetching, common.report)
+        self._salvaging: Iterator[int] | None = None  # what its records have left in it
+        self._given_up: dict[int, tuple[float, float]] = {}  # segment -> until when, for how long
         self._condemned: dict[int, int] = {}  # segment -> log sequence when nothing was left in it
         self._removed_segments = self._removed_bytes = 0
         self._rewritten = self._copied = self._damaged = 0
@@ -132,7 +139,10 @@ class Cleaner:
         if self._scan is None:
             self._choose()
         while self._scan is not None and self._allowance > 0 and not self._fetching.busy:
-            self._step(self._scan)
+            if self._salvaging is None:
+                self._step(self._scan)
+            else:
+                self._step_salvage(self._scan, self._salvaging)
 
     @property
     def active(self) -> bool:
@@ -174,6 +184,7 @@ class Cleaner:
             return
         for number in going:
             del self._condemned[number]
+            self._given_up.pop(number, None)
             self._removed_bytes += self._log.segment_size(number)
         self._removed_segments += len(going)
         self._log.remove(going)
@@ -188,11 +199,23 @@ class Cleaner:
             for number in self._log.segments
             if number < below
             and 0 < live[number] < share * (size := self._log.segment_size(number))
-            and number not in self._given_up
+            and self._given_up.get(number, (0.0, 0.0))[0] <= self._now
         ]
-        if little:
-            self._emptying = min(little)[1]
-            self._scan = self._log.scan(self._emptying, ahead_bytes=_READ_BYTES, may_wait=False)
+        if not little:
+            return
+        number = min(little)[1]
+        try:
+            self._scan = self._log.scan(number, ahead_bytes=_READ_BYTES, may_wait=False)
+        except OSError as error:
+            self._report(f"log.unreadable {self._log.name(number)}: {error.strerror}")
+            self._give_up(number)
+        else:
+            self._emptying = number
+
+    def _give_up(self, number: int) -> None:
+        """For a while: a descriptor may be repaired, and a shortage of memory may pass."""
+        pause = 2 * self._given_up[number][1] if number in self._given_up else RETRY_SECONDS
+        self._given_up[number] = (self._now + pause, min(pause, _RETRY_SECONDS_MAX / 2))
 
     def _step(self, scan: Scan) -> None:
         """One record; again from its beginning once what it takes is in memory."""
@@ -200,30 +223,44 @@ class Cleaner:
         try:
             stored = self._record = self._record or scan.next()
             if stored is None or not self._catalog.live[self._emptying]:
-                self._finish(scan)
+                self._end_records(scan)
             elif stored.kind in (records.Kind.PAY, records.Kind.KEPT):
                 self._keep(scan, stored)
         except NotYet:
             self._fetching.start(scan)
         except OSError as error:
             self._report(f"log.unreadable {self._log.name(self._emptying)}: {error.strerror}")
-            self._finish(scan)
+            self._end_records(scan)
         else:
             self._record = None
 
+    def _end_records(self, scan: Scan) -> None:
+        if left := self._catalog.live[self._emptying]:
+            self._report(f"log.damaged segment={self._emptying}: {left} bytes are moved one by one")
+            self._salvaging = self._salvage.steps(scan)
+        else:
+            self._finish(scan)
+
+    def _step_salvage(self, scan: Scan, steps: Iterator[int]) -> None:
+        cost = next(steps, None)
+        if cost is None:
+            self._finish(scan)
+        else:
+            self._allowance -= cost
+
     def _finish(self, scan: Scan) -> None:
         scan.close()
-        self._scan = self._record = None
+        self._scan = self._record = self._salvaging = None
         self._rewritten += 1
         if left := self._catalog.live[self._emptying]:
-            self._given_up.add(self._emptying)
+            self._give_up(self._emptying)
             self._report(f"log.damaged segment={self._emptying}: {left} bytes cannot be moved")
         self._emptying = 0
 
     def _keep(self, scan: Scan, stored: Stored) -> None:
         """Copy what the index still names in this record. Its header may say anything: the record
         is read and checked only if that leads to something that is needed. What stays behind for
-        such damage is named at the segment's end."""
+        damage is salvaged at the segment's end."""
         try:
             decoded, values = records.decode(stored.kind, stored.header)
         except DecodeError:
@@ -238,7 +275,7 @@ class Cleaner:
         if not wanted and entry.descriptor != stored.blob_places[0]:
             return
         if not scan.intact(stored):
-            self._drop(position, sum([1 << index for index in wanted]))
+            self._damaged += 1
             return
         read = scan.read
         fragments = {i: [read(place) for place in places] for i, places in wanted.items()}
@@ -249,13 +286,6 @@ class Cleaner:
         self._copied += size
         self._writer.append(decoded._replace(payload=payload, held=held, says_one=False))
 
-    def _drop(self, position: int, mask: int) -> None:
-        """Damaged: not copied, not served again; the healer replaces what it can."""
-        self._damaged += 1
-        self._report(f"log.damaged segment={self._emptying} slot={position}: not moved")
-        for index in bits(mask):
-            self._catalog.drop_fragment(position, index)
-
     def statistics(self) -> SpaceStatistics:
         return SpaceStatistics(
             live_bytes=self._catalog.live_bytes,
@@ -263,6 +293,6 @@ class Cleaner:
             removed_segments=self._removed_segments,
             removed_bytes=self._removed_bytes,
             rewritten_segments=self._rewritten,
-            copied_bytes=self._copied,
+            copied_bytes=self._copied + self._salvage.copied_bytes,
             damaged=self._damaged,
         )

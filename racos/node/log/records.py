@@ -167,13 +167,14 @@ def is_shortage(error: Exception) -> bool:
 class LogReader:
     """Parts of batches. `report` is told in one line, once each, of what is damaged or gone."""
 
-    __slots__ = ("_log", "_report", "_reported", "damaged")
+    __slots__ = ("_log", "_report", "_reported", "_short", "damaged")
 
     def __init__(self, log: Log, report: Callable[[str], None]) -> None:
         self._log = log
         self._report = report
         self._reported: set[int] = set()  # positions whose descriptor was reported
         self.damaged: dict[int, Place] = {}  # by position; see racos.node.log.descriptors
+        self._short = False  # a shortage was reported, and no fragment was read since
 
     def descriptor(self, position: int, place: Place) -> bytes:
         """A batch's descriptor, checked. Raises Unreadable."""
@@ -196,14 +197,19 @@ class LogReader:
     def fragment(self, position: int, index: int, place: Place) -> bytes | None:
         """A fragment of one value, not verified; None if it cannot be read. Raises NotNow."""
         try:
-            return self._log.read(place)
+            data = self._log.read(place)
         except (LogError, OSError) as error:
-            where = f"{self._log.name(place.segment)}: offset {place.offset}"
-            text = f"position={position} fragment={index} {where}: {_reason(error)}"
-            self._report(f"log.unreadable {text}")
-            if is_shortage(error):
+            is_short = is_shortage(error)
+            if not (is_short and self._short):
+                where = f"{self._log.name(place.segment)}: offset {place.offset}"
+                text = f"position={position} fragment={index} {where}: {_reason(error)}"
+                self._report(f"log.unreadable {text}")
+            if is_short:
+                self._short = True
                 raise NotNow from error
             return None
+        self._short = False
+        return data
 
     def now(self, place: Place) -> Buffer | None:
         """Bytes of the log, not verified; None if they are not in memory, or cannot be read."""

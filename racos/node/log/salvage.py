@@ -1,0 +1,92 @@
+"""Moves what is needed out of a segment whose records cannot be trusted.
+
+The index says where each fragment is, and the descriptor what it has to be: neither needs the
+record around it. So a sound fragment is kept though a byte beside it is damaged. It may be one of
+the last k.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator, Sequence
+
+from google.protobuf.message import DecodeError
+
+from racos.core.messages import Payload, PayRecord
+from racos.erasure.verify import BadFragment, check_fragment
+from racos.node.disk.reader import Fetching
+from racos.node.log import entries, records
+from racos.node.log.catalog import Catalog, Unreadable
+from racos.node.log.writer import LogWriter
+from racos.node.requests.batch_codec import coded_values
+from racos.storage.log import Place, Scan
+
+_ENTRY_BYTES = 200  # what looking at an entry of the index costs, as bytes of an allowance
+
+
+class Salvage:
+    """One per node."""
+
+    __slots__ = ("_catalog", "_fetching", "_report", "_writer", "copied_bytes")
+
+    def __init__(
+        self, catalog: Catalog, writer: LogWriter, fetching: Fetching, report: Callable[[str], None]
+    ) -> None:
+        self._catalog = catalog
+        self._writer = writer
+        self._fetching = fetching
+        self._report = report
+        self.copied_bytes = 0
+
+    def steps(self, scan: Scan) -> Iterator[int]:
+        """The work on one segment, which reads all entries of the index; the bytes that each step
+        has cost. A batch whose descriptor is damaged stays where it is."""
+        key: bytes | None = entries.PREFIX
+        while key is not None:
+            named, key = self._catalog.named(key)
+            yield _ENTRY_BYTES * len(named)
+            for position, entry in named:
+                if any(place.segment == scan.number for place in entry.places()):
+                    yield from self._batch(scan, position, entry)
+
+    def _batch(self, scan: Scan, position: int, entry: entries.Entry) -> Iterator[int]:
+        catalog = self._catalog
+        round_, lane = catalog.slot(position)
+        try:
+            descriptor = catalog.descriptor(position)
+            values = coded_values(descriptor, round_, lane)
+        except (Unreadable, DecodeError, ValueError):
+            return
+        sound: dict[int, list[bytes]] = {}
+        damaged: dict[int, Exception] = {}
+        for index, places in entry.fragments.items():
+            if places and places[0].segment == scan.number:
+                digests = [value.fragment_digests[index] for value in values]
+                try:
+                    sound[index] = yield from self._checked(scan, places, digests)
+                except (BadFragment, OSError) as problem:
+                    if not records.is_shortage(problem):
+                        damaged[index] = problem
+        now = catalog.settled(position)  # turns have passed since the index was read
+        if now is None:
+            return
+        for index, places in entry.fragments.items():
+            if now.fragments.get(index) != places:
+                sound.pop(index, None)
+            elif index in damaged:
+                what = f"segment={scan.number} slot={position} fragment={index}"
+                self._report(f"log.damaged {what}: {damaged[index]}")
+                catalog.drop_fragment(position, index)
+        self.copied_bytes += sum(len(part) for parts in sound.values() for part in parts)
+        held = sum(1 << index for index in sound)
+        self._writer.append(PayRecord(lane, round_, Payload(descriptor, True, sound), held, False))
+
+    def _checked(
+        self, scan: Scan, places: Sequence[Place], digests: Sequence[bytes]
+    ) -> Generator[int, None, list[bytes]]:
+        """One fragment of each value of a batch. Raises BadFragment or OSError."""
+        parts = []
+        for place, digest in zip(places, digests, strict=False):
+            parts.append((yield from self._fetching.blob(scan, place)))
+            check_fragment(parts[-1], digest)
+            yield place.length
+        return parts
