@@ -3,12 +3,17 @@
 Added to `MemDisk` (which loses, tears and reorders what was not synced): death at any step of a
 batch, and a killed process whose file cache survives it. A record of what was read back after a
 failed sync stays in the cache and is lost at the next power cut, as on Linux. And rot: bits of
-synced bytes that flip by themselves.
+synced bytes that flip by themselves, and reads that fail.
 """
 
 from __future__ import annotations
 
-from racos.storage.memdisk import MemDisk
+import errno
+import os
+import random
+from functools import partial
+
+from racos.storage.memdisk import MemDisk, MemFile, _Inode
 
 
 class Died(Exception):
@@ -18,7 +23,24 @@ class Died(Exception):
 class SimDisk(MemDisk):
     """`steps_left`: changes and syncs that still happen before the node's death; None: no death."""
 
-    steps_left: int | None = None
+    def __init__(self, source: random.Random | None = None) -> None:
+        super().__init__(source)
+        self.steps_left: int | None = None
+        self.is_short = False  # of memory: nothing can be read
+        self.unreadable: dict[str, list[range]] = {}  # offsets, by file
+
+    def open(self, name: str) -> MemFile:
+        return _File(self, super().open(name)._inode, name)
+
+    def create(self, name: str) -> MemFile:
+        return _File(self, super().create(name)._inode, name)
+
+    def check_read(self, name: str, offset: int, length: int) -> None:
+        if self.is_short:
+            raise OSError(errno.ENOMEM, os.strerror(errno.ENOMEM))
+        for bad in self.unreadable.get(name, ()):
+            if offset < bad.stop and bad.start < offset + length:
+                raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     def check_failure(self) -> None:
         if self.steps_left is not None:
@@ -46,3 +68,15 @@ class SimDisk(MemDisk):
         self.steps_left = None
         self.fail_after(None, None)
         self.generation += 1
+
+
+class _File(MemFile):
+    __slots__ = ("_check",)
+
+    def __init__(self, disk: SimDisk, inode: _Inode, name: str) -> None:
+        super().__init__(disk, inode)
+        self._check = partial(disk.check_read, name)
+
+    def read(self, offset: int, length: int) -> bytes:
+        self._check(offset, length)
+        return super().read(offset, length)

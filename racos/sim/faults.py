@@ -208,6 +208,19 @@ class Faults:
             for what in filter(None, [machine.rot(source) for _ in range(_FLIPS)]):
                 self._trace(f"a bit flips in {what}")
 
+    def _decay(self, source: random.Random) -> None:
+        if self.rotting:
+            machine = self._machines[source.choice(self.rotting)]
+            for what in filter(None, [machine.decay(source) for _ in range(_FLIPS)]):
+                self._trace(what)
+
+    def _shortage(self, source: random.Random) -> None:
+        """On one node, or on all at one time."""
+        for machine in [self._some(source)] if source.random() < 0.6 else self._machines:
+            self._trace(f"n{machine.lane} is short of memory")
+            machine.disk.is_short = True
+            self._events.after(source.uniform(0.02, 0.5), setattr, machine.disk, "is_short", False)
+
     def _wipe(self, source: random.Random) -> None:
         self._lose(source, "wipe")
 

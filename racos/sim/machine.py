@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import random
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
@@ -20,6 +21,7 @@ from racos.mvcc.members.commands import Occupant
 from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.driver import Driver
+from racos.node.log.records import is_shortage
 from racos.node.log.retention import read_start
 from racos.node.peers.wire import Hello
 from racos.node.ports import WAKE_SECONDS_MIN, World
@@ -34,11 +36,13 @@ from racos.storage.ballast import NO_SPACE, Ballast
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Appended, Damaged, GroupCommit, Log, LogError, Replayed
 from racos.storage.record import SEGMENT_HEADER_BYTES
-from racos.storage.segment import segment_name
+from racos.storage.segment import Place, segment_name
 from racos.storage.vow import VowFile, Written, open_vow, write_vow
 
 SECRET = b"simulated"
 _WRONG = ("state.differs", "state.wrong")  # such reports are about states that are not equal
+_UNREADABLE = 0.1  # share of the decay
+_SECTOR_BYTES = 512
 _BALLAST_BYTES = 16 << 10  # where disks become full
 _SYNCS_UNTIL_PROVEN = 4  # after which a record that the log has for good says so of an earlier one
 
@@ -139,7 +143,8 @@ class Machine:
         self.sync_factor = 1.0  # of the usual time of a sync
         self.sync_fails = False  # the next one does
         self.reports: list[str] = []
-        self.rotten: set[int] = set()  # positions of batches in which synced bits have flipped
+        # Positions of batches in which synced bits have flipped; None for the rest of the log.
+        self.rotten: set[int | None] = set()
         self.has_refused = False  # to start, because of that
         self.disk = SimDisk(random.Random(f"disk {lane} {options.seed}"))
         if options.loses_disks:  # the cluster is not new: nobody wonders at the first start
@@ -191,9 +196,12 @@ class Machine:
             self._die(power=True, why="lost power while starting")
             return
         except OSError as error:
-            if error.errno not in NO_SPACE:
+            if error.errno == errno.EIO and self.disk.unreadable:
+                self.has_refused = True
+            elif error.errno in NO_SPACE or self.disk.is_short:
+                self._die(power=False, why=f"cannot start yet: {error}")
+            else:
                 raise
-            self._die(power=False, why=f"no space to start: {error}")
             return
         except LogError as error:
             if not self.rotten:
@@ -403,6 +411,37 @@ class Machine:
         self.rotten.add(position)
         return f"fragment {index} of slot {position} on n{self.lane}"
 
+    def decay(self, source: random.Random) -> str:
+        """As `rot`, but of any byte of the log, half of the time one of a descriptor; or a sector
+        that begins there cannot be read any more."""
+        if self.driver is None or len(self._ends) < _SYNCS_UNTIL_PROVEN:
+            return ""
+        catalog, log = self.driver.catalog, self.driver.log
+        fragments = [(position, place) for position, _, place in catalog.held_places()]
+        positions = sorted({position for position, _ in fragments})
+        descriptors = [(at, place) for at in positions if (place := catalog.descriptor_place(at))]
+        if descriptors and source.random() < 0.5:
+            place = source.choice(descriptors)[1]
+        else:
+            number = source.choice(log.segments)
+            place = Place(number, 0, log.segment_size(number))
+        segment, at = place.segment, place.offset + source.randrange(place.length)
+        is_unreadable = source.random() < _UNREADABLE
+        bad = range(at, at + (_SECTOR_BYTES if is_unreadable else 1))
+        name = segment_name(segment)
+        if (segment, bad[-1]) >= self._ends[0]:
+            return ""
+        if is_unreadable:
+            self.disk.unreadable.setdefault(name, []).append(bad)
+        elif not self.disk.flip(name, at, 1 << source.randrange(8)):
+            return ""
+        self.rotten.add(None)
+        for position, (number, offset, length) in (*fragments, *descriptors):
+            if number == segment and offset < bad.stop and at < offset + length:
+                self.rotten.add(position)
+        what = "a sector cannot be read" if is_unreadable else "a bit flips"
+        return f"{what} at offset {at} of segment {segment} on n{self.lane}"
+
     def transitions(self) -> Counter[str]:
         """What the core, the healer and the keeper counted, over all lives."""
         if self.driver is None:
@@ -472,6 +511,8 @@ class Machine:
         try:
             action(*arguments)
         except OSError as error:  # production ends the process, too
+            if is_shortage(error) or (error.errno == errno.EIO and self.disk.unreadable):
+                raise Violation("reads", f"n{self.lane} ends for a failed read") from error
             self.kill(power=False, why=str(error))
 
     def deliver(self, sender: int, frame: Frame) -> None:

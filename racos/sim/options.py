@@ -37,6 +37,8 @@ FAULTS = (
     "rate",  # clocks run at half to double speed
     "adversary",  # the network tries to split votes
     "rot",  # bits of synced fragments flip, on f nodes at most
+    "decay",  # with rot, on the same nodes: of any synced byte of the log; sectors go bad
+    "shortage",  # of memory: for a while nothing can be read from the log, on any number of nodes
     "wipe",  # a node dies and its disk is empty when it starts again, on f nodes at a time
     "damage",  # likewise, but a bit of what it synced has flipped: it puts all of that aside
     "full",  # the disks of some nodes have next to no space left for a while
@@ -47,7 +49,7 @@ FAULTS = (
 )
 # Drawn apart: see `_timed`, `_lossy`, `_replacing`, `_filled`, `_narrowed` and `_served`.
 _GROWING = 0.05  # of the seeds
-_APART = ("rot", "wipe", "damage", "replace", "full", "away", "grow", "narrow")
+_APART = ("rot", "decay", "shortage", "wipe", "damage", "replace", "full", "away", "grow", "narrow")
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +200,7 @@ def draw(seed: int) -> Options:
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _signed(_swapping(options))
+    return _decaying(_signed(_swapping(options)))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -331,7 +333,7 @@ def _timed(options: Options) -> Options:
     rot = ("rot",) if source.random() < 0.2 else ()
     scrubbing = random.Random(f"scrub {options.seed}").choice((0.1, 0.5)) if rot else 600.0
     is_slow = rot and random.Random(f"scrub rate {options.seed}").random() < 0.5
-    large = max(options.large, 0.4) if rot else options.large  # fragments are all that rots
+    large = max(options.large, 0.4) if rot else options.large  # so that there are fragments
     flushing = random.Random(f"index {options.seed}").choice((0.02, 0.3, 30.0))
     return replace(
         options,
@@ -399,6 +401,15 @@ def _filled(options: Options) -> Options:
     if random.Random(f"full {options.seed}").random() >= 0.15:
         return options
     return replace(options, faults=(*options.faults, "full"))
+
+
+def _decaying(options: Options) -> Options:
+    """In some of the worlds where fragments rot, so does the rest of the log, or reads fail."""
+    if not options.on("rot"):
+        return options
+    source = random.Random(f"decay {options.seed}")
+    more = [fault for fault in ("decay", "shortage") if source.random() < 0.5]
+    return replace(options, faults=(*options.faults, *more))
 
 
 def _narrowed(options: Options) -> Options:
