@@ -20,6 +20,10 @@ class Died(Exception):
     """The process ended, or the power did, before this step was done."""
 
 
+class FailedRead(OSError):
+    """Told apart from a failed write or sync, which has to end the node."""
+
+
 class SimDisk(MemDisk):
     """`steps_left`: changes and syncs that still happen before the node's death; None: no death."""
 
@@ -37,10 +41,10 @@ class SimDisk(MemDisk):
 
     def check_read(self, name: str, offset: int, length: int) -> None:
         if self.is_short:
-            raise OSError(errno.ENOMEM, os.strerror(errno.ENOMEM))
+            raise FailedRead(errno.ENOMEM, os.strerror(errno.ENOMEM))
         for bad in self.unreadable.get(name, ()):
             if offset < bad.stop and bad.start < offset + length:
-                raise OSError(errno.EIO, os.strerror(errno.EIO))
+                raise FailedRead(errno.EIO, os.strerror(errno.EIO))
 
     def check_failure(self) -> None:
         if self.steps_left is not None:

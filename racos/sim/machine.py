@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import random
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +25,7 @@ from racos.node.log.retention import read_start
 from racos.node.peers.wire import Hello
 from racos.node.ports import WAKE_SECONDS_MIN, World
 from racos.sim.clock import Clock
-from racos.sim.disk import Died, SimDisk
+from racos.sim.disk import Died, FailedRead, SimDisk
 from racos.sim.events import Action, Events
 from racos.sim.index import SimIndex
 from racos.sim.network import Frame
@@ -196,9 +195,9 @@ class Machine:
             self._die(power=True, why="lost power while starting")
             return
         except OSError as error:
-            if error.errno == errno.EIO and self.disk.unreadable:
+            if isinstance(error, FailedRead) and not is_shortage(error):
                 self.has_refused = True
-            elif error.errno in NO_SPACE or self.disk.is_short:
+            elif error.errno in NO_SPACE or is_shortage(error):
                 self._die(power=False, why=f"cannot start yet: {error}")
             else:
                 raise
@@ -510,9 +509,9 @@ class Machine:
             return
         try:
             action(*arguments)
+        except FailedRead as error:
+            raise Violation("reads", f"n{self.lane} ends for a failed read: {error}") from error
         except OSError as error:  # production ends the process, too
-            if is_shortage(error) or (error.errno == errno.EIO and self.disk.unreadable):
-                raise Violation("reads", f"n{self.lane} ends for a failed read") from error
             self.kill(power=False, why=str(error))
 
     def deliver(self, sender: int, frame: Frame) -> None:
