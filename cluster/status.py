@@ -61,6 +61,10 @@ def _readiness(cluster: LocalCluster, name: str) -> str:
     done = cluster.figure(name, "racos_silent_round")
     if upto is None or done is None or upto < 0:
         return "silent"
+    if cluster.figure(name, "racos_fragments_corrupt"):
+        return "values lost"
+    if done > upto:
+        return "lacks fragments"
     return f"round {done:.0f} of {upto:.0f}"
 
 

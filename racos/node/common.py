@@ -12,6 +12,8 @@ from racos.node.disk.reader import AtOnce, Reader
 from racos.node.peers.wire import NodeMessage
 from racos.storage.log import Log
 
+KEY_BYTES = 400  # of a key in a report: those of Kubernetes fit
+
 
 class Common(NamedTuple):
     me: int  # the own lane
@@ -22,3 +24,8 @@ class Common(NamedTuple):
     tell: Callable[[int, NodeMessage], None]  # a message to a peer, if it is connected
     report: Callable[[str], None]  # a line for the operator
     reader: Reader = AtOnce()
+
+
+def shown_key(key: bytes) -> str:
+    """For a report: in quotes, and on one line whatever is in it."""
+    return repr(key[:KEY_BYTES].decode(errors="replace")) + ".." * (len(key) > KEY_BYTES)

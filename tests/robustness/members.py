@@ -13,7 +13,9 @@ from tests.robustness.client import Client
 from tests.robustness.load import PATIENCE
 
 # Besides errors: what a member has found wrong and put right by itself.
-_MENDED = r"state\.(?:differs|wrong|unproven)|value\.bad_fragment|heal\.corrupt|scrub\.damaged"
+_MENDED = (
+    r"state\.(?:differs|wrong|unproven)|value\.bad_fragment|heal\.(?:corrupt|lost)|scrub\.damaged"
+)
 _BAD = re.compile(
     rf"^(?:\S+ \S+ (?:ERROR|CRITICAL|WARNING (?:{_MENDED})).*|Traceback .*)", re.MULTILINE
 )

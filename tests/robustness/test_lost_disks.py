@@ -5,19 +5,25 @@ started again rebuilds itself from the others, which go on; then those others ma
 from __future__ import annotations
 
 import asyncio
+import os
 import random
+import re
 import shutil
 import time
 from collections.abc import Callable, Sequence
 
 import pytest
 
+from cluster.status import rows
 from cluster.supervisor import LocalCluster
+from etcdshim.pb.rpc_pb2 import CompactionRequest
 from tests.robustness.campaign import SEED, amount
 from tests.robustness.client import Client
 from tests.robustness.damage import AIMED, FIRST, LOG, RANDOM, Log
 from tests.robustness.faults import kill, restart
+from tests.robustness.history import Outcome, new_value
 from tests.robustness.load import GAP_MS_MAX, PATIENCE, Load
+from tests.robustness.test_full_disk import until
 from tests.robustness.verify import CATCH_UP_SECONDS, assert_sound, endpoints
 from tests.timing import assert_time
 
@@ -38,6 +44,30 @@ async def test_one_of_three(three: LocalCluster) -> None:
 async def test_two_of_five_at_once(five: LocalCluster) -> None:
     pairs = [[WIPED, "0.001 of all bytes"], [GONE, "cut in the middle"], [WIPED, WIPED]]
     await harm_and_rebuild(five, ["n1", "n4"], pairs[: amount(1, 3)])
+
+
+async def test_a_bad_byte_beside_a_lost_disk_is_named_by_its_key(three: LocalCluster) -> None:
+    """One fault more than f. What the manual says to do then brings the member back."""
+
+    def readiness() -> object:
+        return rows(three)[2]["ready"]
+
+    async with Client("n3", three.endpoint("n3"), []) as client:
+        assert (await client.put("lost", new_value(100_000), PATIENCE)).outcome is Outcome.OK
+    await until_healed(three)
+    await until("pruned", lambda: three.figure("n1", "racos_fragments_surplus") == 0)
+    await kill(three, ["n2", "n3"])
+    await restart(three, ["n2"])  # it has the fragment in memory no more
+    spoil_fragments(three, "n2")
+    harm(three, "n3", WIPED, 0)
+    three.start("n3")
+    await until("named", lambda: readiness() == "values lost", 2 * PATIENCE)
+    assert re.search(r"heal\.lost position=\d+ key='lost'", three.log_path("n3").read_text())
+    async with Client("n1", three.endpoint("n1"), []) as client:
+        await client.delete("lost")
+        revision = (await client.put("any", b"other key", PATIENCE)).revision
+        await client.compact(CompactionRequest(revision=revision))
+    await until("back", lambda: readiness() == "yes")
 
 
 async def harm_and_rebuild(
@@ -90,6 +120,15 @@ def harm(cluster: LocalCluster, name: str, kind: str, seed: int) -> None:
     change: Callable[[Log], None] = DAMAGE[kind]
     change(log)
     log.write()
+
+
+def spoil_fragments(cluster: LocalCluster, name: str) -> None:
+    """All of more than 20 kB in the log of a running node."""
+    data = cluster.data_path(name)
+    with open(data / LOG / FIRST, "r+b") as file:
+        for record in Log(data, random.Random()).records:
+            for offset in range(record.start + 20_000, record.end, 20_000):
+                os.pwrite(file.fileno(), b"rotten", offset)
 
 
 def check_told(cluster: LocalCluster, name: str, kind: str) -> None:

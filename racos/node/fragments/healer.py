@@ -32,10 +32,10 @@ from sortedcontainers import SortedSet  # type: ignore[import-untyped]
 
 from racos.core.messages import Pay, Payload, PayRecord
 from racos.errors import Corrupt
-from racos.node.common import Common
+from racos.node.common import Common, shown_key
 from racos.node.fragments.placement import FETCHED, HERE, LOST, MISSING
 from racos.node.fragments.rebuild import Fragments, rebuild
-from racos.node.fragments.values import Values
+from racos.node.fragments.values import TooFewFragments, Values
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.writer import LogWriter
 from racos.node.requests import batch_codec as batches
@@ -65,7 +65,7 @@ class HealerStatistics(NamedTuple):
     pruned: int  # fragments
     pruned_bytes: int
     failed: int  # attempts
-    corrupt: tuple[int, ...]  # positions whose values cannot be rebuilt as they were agreed on
+    corrupt: tuple[int, ...]  # positions whose values cannot be rebuilt, or not as agreed on
 
 
 class Healer:
@@ -86,6 +86,7 @@ class Healer:
         "_healed",
         "_healed_bytes",
         "_later",
+        "_lost",
         "_now",
         "_pruned",
         "_pruned_bytes",
@@ -125,6 +126,7 @@ class Healer:
         self._busy: set[int] = set()  # being fetched
         self.syncing: deque[tuple[int, int]] = deque()  # (log sequence, position) of healed ones
         self._corrupt: dict[int, str] = {}
+        self._lost: set[int] = set()  # too few fragments were found; they are still tried for
         self._failed = self._healed = self._healed_bytes = 0
         self._pruned = self._pruned_bytes = 0
 
@@ -164,8 +166,10 @@ class Healer:
         self._allowance = min(self._allowance + earned, rate * self.limits.burst_seconds)
         self._load()
         self._see_damage()
-        while self._later and self._later[0][0] <= now:
-            heappush(self.queue, -heappop(self._later)[1])
+        # What has failed waits for all else: a few batches that nobody has would take all turns.
+        if not self.queue:
+            while self._later and self._later[0][0] <= now:
+                heappush(self.queue, -heappop(self._later)[1])
         if self.holdings.surplus:
             self._prune(min(whole_everywhere, self.holdings.whole))
 
@@ -180,6 +184,7 @@ class Healer:
         for position in self._catalog.dead:
             self.holdings.dead(position)
             self._attempts.pop(position, None)
+            self._lost.discard(position)
         self._catalog.dead.clear()
 
     def _load(self) -> None:
@@ -261,6 +266,7 @@ class Healer:
 
     def _keep(self, position: int, record: PayRecord) -> None:
         self._attempts.pop(position, None)
+        self._lost.discard(position)
         self.syncing.append((self._append(record), position))
         self._healed += 1
         fragments = record.payload.fragments.values()
@@ -272,18 +278,33 @@ class Healer:
             # No replica has anything better: named once, and never healed. This replica's word
             # (`Holdings.whole`) stays below it, so no surplus above it is pruned anywhere.
             self._corrupt[position] = str(error)
-            self._report(f"heal.corrupt position={position}: {error}")
+            self._name("heal.corrupt", position, str(error))
             return
         attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
+        if isinstance(error, TooFewFragments) and attempts > 1 and position not in self._lost:
+            self._lost.add(position)
+            why = f"of a value of this batch all members have {error.found} of the {error.needed}"
+            self._name("heal.lost", position, f"{why} fragments that it takes")
         wait = self.limits.again_seconds * 2 ** min(attempts - 1, 16)
         heappush(self._later, (self._now + min(wait, self.limits.again_seconds_max), position))
+
+    def _name(self, event: str, position: int, why: str) -> None:
+        """All keys of a batch: it is missed until none of them refers to it any more."""
+        try:
+            descriptor = self._catalog.descriptor(position)
+        except Unreadable:
+            self._report(f"{event} position={position}: {why}")
+            return
+        commands = batches.decode(descriptor, *self._catalog.slot(position))
+        for key in dict.fromkeys(key for key, _ in batches.keyed_values(commands)):
+            self._report(f"{event} position={position} key={shown_key(key)}: {why}")
 
     def standing(self, position: int) -> str:
         """How it is with this replica's own fragment of a batch; see
         `racos.node.fragments.placement`."""
         if position not in self.holdings.missing:
             return HERE if self._catalog.held(position) >> self.me & 1 else MISSING
-        if position in self._corrupt:
+        if position in self._corrupt or position in self._lost:
             return LOST
         return FETCHED if position in self._busy or position in self._not_durable else MISSING
 
@@ -298,6 +319,7 @@ class Healer:
         return self._catalog.has_older_codes
 
     def statistics(self) -> HealerStatistics:
+        beyond_help = self._lost.union(self._corrupt)
         return HealerStatistics(
             missing=len(self.holdings.missing),
             surplus=len(self.holdings.surplus),
@@ -306,7 +328,7 @@ class Healer:
             pruned=self._pruned,
             pruned_bytes=self._pruned_bytes,
             failed=self._failed,
-            corrupt=tuple(sorted(filter(self.holdings.missing.__contains__, self._corrupt))),
+            corrupt=tuple(sorted(each for each in beyond_help if each in self.holdings.missing)),
         )
 
 

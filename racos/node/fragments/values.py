@@ -40,6 +40,15 @@ class Load(Protocol):
 FETCHES_MAX = 10_000  # then readers are refused
 
 
+class TooFewFragments(RequestTimedOut):
+    """Time is up, though every member has answered. To a client that is a timeout like any other:
+    one of them may be unable to read just now."""
+
+    def __init__(self, found: int, needed: int) -> None:
+        super().__init__()
+        self.found, self.needed = found, needed
+
+
 class Timing(NamedTuple):
     """Seconds."""
 
@@ -456,7 +465,10 @@ class Values:
     def _give_up(self, fetch: _Fetch) -> None:
         waiters = fetch.waiters
         while waiters and self.now >= waiters[0].until:
-            waiters.popleft().done(RequestTimedOut())
+            is_known = not (fetch.answering or fetch.coming or self._unasked(fetch))
+            found, needed = len(fetch.have), self._codes.of(fetch.value.round).data
+            error = TooFewFragments(found, needed) if is_known else RequestTimedOut()
+            waiters.popleft().done(error)
 
     def _ask_again(self, fetch: _Fetch) -> None:
         """Everyone, this replica too: its own fragment may have come after the first look, and

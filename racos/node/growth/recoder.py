@@ -17,6 +17,7 @@ from racos.mvcc.command import (
     Recode,
     Result,
 )
+from racos.node.common import shown_key
 from racos.node.fragments.values import Loaded
 from racos.node.log.catalog import Unreadable
 from racos.node.requests import batch_codec
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
 AGAIN_SECONDS: Final = 0.5  # after a failure, and between two looks for what others left undone
 SECONDS_MAX: Final = 10.0  # for one batch; then it is tried again
 ATTEMPTS: Final = 10  # that fail before the operator hears of it
-KEY_BYTES: Final = 100  # of a key in a report
 UNDER_WAY_MAX: Final = 16  # batches
 UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
 # If one takes so much longer than the quickest, fewer are begun together: writes of clients are
@@ -152,8 +152,7 @@ class Recoder:
         self.ended(position, well=False)
         attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
         if attempts == ATTEMPTS or (isinstance(error, Corrupt) and attempts == 1):
-            name = key[:KEY_BYTES].decode(errors="replace")
-            self._driver.report(f"recode.waits position={position} key={name!r}: {error}")
+            self._driver.report(f"recode.waits position={position} key={shown_key(key)}: {error}")
 
     def ended(self, position: int, *, well: bool) -> None:
         """The command was applied, or was not in time."""

@@ -149,7 +149,7 @@ def _of_fragments(figures: HealerStatistics) -> Iterator[Metric]:
         "missing": ("Batches without this member's own fragment.", figures.missing),
         "surplus": ("Batches with more than this member's own fragment.", figures.surplus),
         "corrupt": (
-            "Missing ones that cannot be healed: their values are not what was agreed on.",
+            "Missing ones that cannot be healed: too few fragments, or not what was agreed on.",
             len(figures.corrupt),
         ),
     }

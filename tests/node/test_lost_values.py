@@ -1,0 +1,99 @@
+"""A disk is lost, and another one has lost fragments too: the keys are named, all else is rebuilt,
+and the way out that the manual gives works."""
+
+import errno
+
+from racos.errors import RequestTimedOut
+from racos.mvcc.command import Compact, Put, Range, Txn
+from racos.node.fragments.cache import ValueCache
+from racos.node.integrity.scrubber import Scrubbing
+from tests.node.cluster import Cluster
+from tests.node.test_rot import value
+from tests.node.test_scrubber import bad_sector
+
+
+def filled(count):
+    cluster = Cluster(3, 1, 2, vows=True)
+    cluster.run(1.0)
+    for driver in map(cluster.driver, range(3)):
+        driver.values.cache = ValueCache(0)
+        driver.keeper.scrubber.limits = Scrubbing(0)
+    for number in range(count):
+        cluster.do(0, Put(b"k%d" % number, value(number, 300)))
+    cluster.run(0.5)
+    return cluster
+
+
+def lose(cluster, newest):
+    """Member 1 loses its fragments of so many batches, and member 2 its disk."""
+    catalog = cluster.driver(1).catalog
+    held = catalog.held_places()
+    for position, index, _ in held[len(held) - newest :]:
+        catalog.drop_fragment(position, index)
+    cluster.crash(2)
+    cluster.wipe(2)
+    cluster.start(2)
+    cluster.run(1.0)
+    return cluster.driver(2)  # a new one, if it has taken a state
+
+
+def named(cluster):
+    return [line for line in cluster.reports if line.startswith("heal.lost")]
+
+
+def test_all_keys_of_the_batch_are_named_and_putting_them_again_ends_it():
+    cluster = filled(5)
+    keys = (b"a", b"two\nlines")
+    cluster.do(0, Txn((), tuple(Put(key, value(9, 300)) for key in keys), ()))
+    cluster.run(0.5)
+    rebuilt = lose(cluster, 2)
+    cluster.run(12.0)
+    assert rebuilt.replica.vow.silent
+    assert len(rebuilt.healer.statistics().corrupt) == rebuilt.healer.statistics().missing == 1
+    for text in ("key='a'", r"key='two\nlines'"):
+        assert sum(text in line for line in named(cluster)) == 2, "by both that lack it"
+    assert all("have 1 of the 2 fragments" in line for line in named(cluster))
+    read = []
+    cluster.driver(0).values.load(rebuilt.store.range(Range(b"a")).kvs[0].value, read.append)
+    cluster.run(8.0)
+    assert isinstance(read[0], RequestTimedOut)
+    assert len(named(cluster)) == 4, "once"
+
+    for key in keys:
+        cluster.do(0, Put(key, value(10, 300)))
+    cluster.do(0, Put(b"any", b"other write"))
+    cluster.do(0, Compact(cluster.driver(0).store.revision))
+    cluster.run(2.0)
+    assert not rebuilt.replica.vow.silent
+    assert [cluster.driver(lane).healer.statistics().corrupt for lane in range(3)] == [()] * 3
+
+
+def test_many_lost_values_do_not_keep_the_others_from_being_rebuilt():
+    """The newest come first, and there are enough of them to be due again before the last ends."""
+    cluster = filled(40)
+    rebuilt = lose(cluster, 24)
+    cluster.run(36.0, lambda: rebuilt.healer.statistics().healed == 16)
+    assert rebuilt.healer.statistics().healed == 16
+
+
+def test_nothing_is_called_lost_while_a_member_does_not_answer():
+    cluster = filled(3)
+    position, index, _ = cluster.driver(1).catalog.held_places()[0]
+    cluster.crash(2)
+    cluster.driver(1).catalog.drop_fragment(position, index)
+    cluster.run(12.0)
+    assert cluster.driver(1).healer.statistics().failed > 1
+    assert named(cluster) == []
+
+
+def test_what_could_not_be_read_for_a_while_is_still_rebuilt(monkeypatch):
+    cluster = filled(3)
+    with monkeypatch.context() as short:
+        bad_sector(short, cluster, 1, cluster.driver(1).catalog.held_places()[0][2], errno.ENOMEM)
+        rebuilt = lose(cluster, 0)
+        cluster.run(12.0)
+    assert rebuilt.healer.statistics().corrupt
+    assert rebuilt.replica.vow.silent
+    cluster.run(3.0)
+    assert not rebuilt.healer.statistics().corrupt
+    assert not rebuilt.replica.vow.silent
