@@ -404,11 +404,11 @@ def _filled(options: Options) -> Options:
 
 
 def _decaying(options: Options) -> Options:
-    """In some of the worlds where fragments rot, so does the rest of the log, or reads fail."""
-    if not options.on("rot"):
-        return options
+    """In half of the worlds where fragments rot, so does the rest of the log. In half of them, and
+    of those that lose disks, reads fail now and then."""
     source = random.Random(f"decay {options.seed}")
-    more = [fault for fault in ("decay", "shortage") if source.random() < 0.5]
+    may = {"decay": options.on("rot"), "shortage": options.on("rot") or options.loses_disks}
+    more = [fault for fault, is_met in may.items() if source.random() < 0.5 and is_met]
     return replace(options, faults=(*options.faults, *more))
 
 
