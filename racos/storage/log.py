@@ -304,6 +304,11 @@ class Log:
         self.size_bytes += size
         return appended
 
+    def end_segment(self) -> None:
+        """The next record begins a new segment, if the present one has any. No I/O."""
+        if self._position > SEGMENT_HEADER_BYTES:
+            self._rotate(self.last_sequence + 1)
+
     def take(self) -> GroupCommit | None:
         """Everything queued, to be run; None if nothing is, or a commit is in flight."""
         if self._flight is not None or not (self._queue or self._going):

@@ -28,7 +28,7 @@ from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.requests import batch_codec
 from racos.storage.log import Place, Scan
-from racos.storage.record import body_crc
+from racos.storage.record import SEGMENT_HEADER_BYTES, body_crc
 from racos.storage.scan import Stored
 
 STEP_BYTES = 256 << 10
@@ -146,9 +146,11 @@ class Scrubber:
                 try:
                     yield from self._until_removed(number)
                 except OSError as error:  # the file, or a sector of it, is gone
-                    self._damaged += 1
+                    is_damage = not records.is_shortage(error)
+                    self._damaged += is_damage
+                    event = "scrub.damaged" if is_damage else "scrub.skipped"
                     why = f"cannot be read: {error.strerror or error}"
-                    self._report(f"scrub.damaged {self._log.name(number)}: {why}")
+                    self._report(f"{event} {self._log.name(number)}: {why}")
 
     def _until_removed(self, number: int) -> Iterator[int]:
         """The file of a removed segment is emptied, which is no damage."""
@@ -161,9 +163,14 @@ class Scrubber:
             damaged, end = self._damaged, self._log.durable_size(number)
             try:
                 if not (yield from self._fetching.read(scan, scan.header_intact)):
+                    self._catalog.reading.bad_headers.add(number)
                     self._name(scan, 0, "the segment's header is damaged")
                 yield from self._records(scan)
             except OSError as error:
+                if records.is_shortage(error):
+                    raise
+                if scan.offset == SEGMENT_HEADER_BYTES:  # the bad sector may be the header's
+                    self._catalog.reading.bad_headers.add(number)
                 self._name(scan, scan.offset, f"cannot be read: {error.strerror or error}")
             if self._damaged > damaged:
                 yield from self._by_place(scan, end)
@@ -279,6 +286,7 @@ class Scrubber:
 
     def _name(self, scan: Scan, offset: int, what: str) -> None:
         self._damaged += 1
+        self._catalog.reading.found_damage(scan.number)
         self._tell(scan, offset, what)
 
     def _tell(self, scan: Scan, offset: int, what: str) -> None:

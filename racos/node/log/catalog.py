@@ -338,6 +338,8 @@ class Catalog:
 
     def drop_fragment(self, position: int, index: int) -> None:
         """Forget a fragment that failed verification: it is never served again."""
+        for place in self.places(position, 0, 1 << index).values():
+            self.reading.found_damage(place.segment)
         if self._remove(position, [index]):
             self.damaged.append(position)
             if self.dropped is not None:

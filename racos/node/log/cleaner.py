@@ -5,6 +5,9 @@ the index names nothing in it: all that as the index has it durably, since a sta
 One in which less than a share is named is emptied first: what is named is copied to the log's end,
 in slices, at most `bytes_per_second`, and the index names the copies from then on. They are as good
 as the originals once the index is durable, and not before; so the segment goes then.
+
+A start that meets damage gives up the whole log. It reads the last segments, and the header of each
+one. So a segment that is known to be damaged is ended early, and emptied if its header is.
 """
 
 from __future__ import annotations
@@ -136,6 +139,10 @@ class Cleaner:
         self._condemn()
         if not may_copy:
             return
+        if self._catalog.reading.bad_segment == self._log.last_segment:
+            self._report(f"log.ended segment={self._log.last_segment}: no start is to need it")
+            self._log.end_segment()
+            self._writer.reserve_again()
         if self._scan is None:
             self._choose()
         while self._scan is not None and self._allowance > 0 and not self._fetching.busy:
@@ -193,12 +200,13 @@ class Cleaner:
     def _choose(self) -> None:
         """The segment with the least in it, if that is little enough."""
         live, share = self._catalog.live, self.limits.live_share_max
-        below = self._below()
+        below, bad = self._below(), self._catalog.reading.bad_headers
         little = [
-            (live[number] / size, number)
+            (live[number] / self._log.segment_size(number), number)
             for number in self._log.segments
             if number < below
-            and 0 < live[number] < share * (size := self._log.segment_size(number))
+            and live[number]
+            and (live[number] < share * self._log.segment_size(number) or number in bad)
             and self._given_up.get(number, (0.0, 0.0))[0] <= self._now
         ]
         if not little:

@@ -167,13 +167,16 @@ def is_shortage(error: Exception) -> bool:
 class LogReader:
     """Parts of batches. `report` is told in one line, once each, of what is damaged or gone."""
 
-    __slots__ = ("_log", "_report", "_reported", "_short", "damaged")
+    __slots__ = ("_log", "_report", "_reported", "_short", "bad_headers", "bad_segment", "damaged")
 
     def __init__(self, log: Log, report: Callable[[str], None]) -> None:
         self._log = log
         self._report = report
         self._reported: set[int] = set()  # positions whose descriptor was reported
         self.damaged: dict[int, Place] = {}  # by position; see racos.node.log.descriptors
+        # What a start would stumble over; see racos.node.log.cleaner.
+        self.bad_segment = 0  # the last one in which anything is known to be damaged
+        self.bad_headers: set[int] = set()  # segments
         self._short = False  # a shortage was reported, and no fragment was read since
 
     def descriptor(self, position: int, place: Place) -> bytes:
@@ -187,7 +190,11 @@ class LogReader:
                 self._report(f"log.unreadable position={position} {where}")
             if not is_shortage(error):
                 self.damaged[position] = place
+                self.found_damage(place.segment)
             raise Unreadable(where) from None
+
+    def found_damage(self, segment: int) -> None:
+        self.bad_segment = max(self.bad_segment, segment)
 
     def repaired(self, position: int) -> None:
         """The log has that descriptor in a new place."""
