@@ -139,7 +139,7 @@ def test_what_dies_or_moves_during_a_read_is_not_dropped(
     cluster = cluster_of(reader)
     write(cluster, 1)
     dropped: list[int] = []
-    monkeypatch.setattr(Catalog, "drop_fragment", lambda _self, at, _index: dropped.append(at))
+    monkeypatch.setattr(Catalog, "drop_fragment", lambda _self, at, *_part: dropped.append(at))
     for turn in range(2, 8):
         write(cluster, turn)
         cluster.do(1, Compact(cluster.driver(1).store.revision))

@@ -7,9 +7,10 @@ from racos.errors import RequestTimedOut
 from racos.mvcc.command import Compact, Put, Range, Txn
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
+from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
 from tests.node.test_rot import value
-from tests.node.test_scrubber import bad_sector
+from tests.node.test_scrubber import QUICK, bad_sector, flip
 
 
 def filled(count):
@@ -25,11 +26,10 @@ def filled(count):
 
 
 def lose(cluster, newest):
-    """Member 1 loses its fragments of so many batches, and member 2 its disk."""
-    catalog = cluster.driver(1).catalog
-    held = catalog.held_places()
-    for position, index, _ in held[len(held) - newest :]:
-        catalog.drop_fragment(position, index)
+    """Member 1 has a bad byte in its fragments of so many values, and member 2 loses its disk."""
+    held = cluster.driver(1).catalog.held_places()
+    for _, _, place in held[len(held) - newest :]:
+        flip(cluster, 1, segment_name(place.segment), place.offset)
     cluster.crash(2)
     cluster.wipe(2)
     cluster.start(2)
@@ -78,9 +78,9 @@ def test_many_lost_values_do_not_keep_the_others_from_being_rebuilt():
 
 def test_nothing_is_called_lost_while_a_member_does_not_answer():
     cluster = filled(3)
-    position, index, _ = cluster.driver(1).catalog.held_places()[0]
     cluster.crash(2)
-    cluster.driver(1).catalog.drop_fragment(position, index)
+    flip(cluster, 1, segment_name(1), cluster.driver(1).catalog.held_places()[0][2].offset)
+    cluster.driver(1).keeper.scrubber.limits = QUICK
     cluster.run(12.0)
     assert cluster.driver(1).healer.statistics().failed > 1
     assert named(cluster) == []

@@ -432,8 +432,6 @@ class Holdings:
     def damaged(self, position: int) -> bool:
         """A fragment turned out to be damaged and was dropped; whether that leaves one missing."""
         held = self._catalog.held(position)
-        if not held & ~self._own:
-            self.surplus.discard(position)
         if self._is_over(position):
             self.dead(position)
             return False

@@ -106,7 +106,7 @@ def sound(
         except BadFragment as bad:
             where = f"position={position} value={value_index} fragment={index}"
             report(f"value.bad_fragment {where} not sent: {bad}")
-            catalog.drop_fragment(position, index)
+            catalog.drop_fragment(position, index, value_index)
         else:
             good[index] = data
     return good

@@ -344,7 +344,7 @@ class Values:
                     if was_in_memory is None:
                         was_in_memory = self.cache.forget_fragments(position)
                     if not was_in_memory:
-                        self._catalog.drop_fragment(position, index)
+                        self._catalog.drop_fragment(position, index, value.index)
                 else:  # it finds out that way, and heals it
                     again = FragmentRequest(fetch.number, position, value.index, 1 << index)
                     self._send(source, again)

@@ -271,7 +271,7 @@ class Scrubber:
                 if problem is not None:
                     self._dropped += 1
                     self._tell(scan, place.offset, f"slot={position} fragment={index}: {problem}")
-                    self._catalog.drop_fragment(position, index)
+                    self._catalog.drop_fragment(position, index, value.index)
                     break
 
     def _problem(

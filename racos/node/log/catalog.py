@@ -22,6 +22,7 @@ from racos.core.quorum import Quorum
 from racos.mvcc.shelf import Shelf
 from racos.node.growth.kept import read_kept
 from racos.node.log import entries
+from racos.node.log.dropped import Dropped
 from racos.node.log.entries import Entry
 from racos.node.log.history import Past
 from racos.node.log.records import LogReader, NotNow, Unreadable
@@ -48,6 +49,7 @@ class Catalog:
     __slots__ = (
         "_cursor",
         "_decided",
+        "_dropped",
         "_dying",
         "_first",
         "_grace_seconds",
@@ -87,6 +89,7 @@ class Catalog:
         # Decided, but not applied by the index's last step: (place in the order, position).
         self._decided: deque[tuple[int, int]] = deque()
         self._dying: dict[int, _Dying] = {}  # in the order in which they die
+        self._dropped = Dropped()
         self._cursor: bytes | None = entries.PREFIX  # entries from here on are not counted yet
         # Descriptors read back at start, of batches that the index calls applied.
         self._seen: dict[int, tuple[Place, bool]] = {}
@@ -120,6 +123,7 @@ class Catalog:
             entry.fragments = fragments
             return position
         self.past.moved(position, blobs[0])
+        self._dropped.forget(position, fragments)
         if entry is None:
             self._add_settled(position, blobs[0], fragments)
             return position
@@ -201,6 +205,8 @@ class Catalog:
         """Forget dead batches after their time, if what killed them lies below `passed`: every
         replica that is behind it will take the state and not apply what needed the value.
         """
+        for position in [each for each in self._dropped.batches if self._entry(each) is None]:
+            del self._dropped.batches[position]
         for position, dying in list(self._dying.items()):
             if dying.until > self.now or dying.killed_by >= passed:
                 return
@@ -238,13 +244,15 @@ class Catalog:
             except NotNow:
                 continue
             if data is None:
-                self.drop_fragment(position, index)
+                self.drop_fragment(position, index, value_index)
             else:
                 found[index] = data
         return found
 
     def places(self, position: int, value_index: int, want: int) -> dict[int, Place]:
         """Where the log has the wanted fragments of one coded value."""
+        if position in self._dropped.batches:
+            want &= ~self._dropped.withheld(position, value_index, self.now)
         entry = self._in_memory(position)
         if entry is None:
             data = self._shelf.get(entries.key_of(position))
@@ -280,8 +288,10 @@ class Catalog:
         return found, None
 
     def held(self, position: int) -> int:
-        """Bit set of the fragments that the log has of a coded batch."""
+        """Bit set of the fragments that the log has of a coded batch, but for those dropped."""
         entry = self._entry(position)
+        if entry is not None and position in self._dropped.batches:
+            return entry.held & ~self._dropped.mask(position)
         return 0 if entry is None else entry.held
 
     def is_coded(self, position: int) -> bool:
@@ -336,11 +346,14 @@ class Catalog:
 
     # -- giving up ---------------------------------------------------------------------------------
 
-    def drop_fragment(self, position: int, index: int) -> None:
-        """Forget a fragment that failed verification: it is never served again."""
-        for place in self.places(position, 0, 1 << index).values():
-            self.reading.found_damage(place.segment)
-        if self._remove(position, [index]):
+    def drop_fragment(self, position: int, index: int, value_index: int = 0) -> None:
+        """Its part of that value is damaged or cannot be read: the fragment is not held any more,
+        and is to be healed. See racos.node.log.dropped."""
+        entry = self._entry(position)
+        if entry is None or not entry.fragments.get(index):
+            return
+        self.reading.found_damage(entry.fragments[index][0].segment)
+        if self._dropped.add(position, index, value_index, self.now):
             self.damaged.append(position)
             if self.dropped is not None:
                 self.dropped(position)
@@ -351,6 +364,7 @@ class Catalog:
             self.pruned(position, keep)
         entry = self._entry(position)
         surplus = [] if entry is None else [index for index in entry.fragments if index != keep]
+        self._dropped.forget(position, surplus)
         return self._remove(position, surplus)
 
     def _remove(self, position: int, indexes: Sequence[int]) -> int:

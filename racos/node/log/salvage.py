@@ -13,6 +13,7 @@ from google.protobuf.message import DecodeError
 
 from racos.core.messages import Payload, PayRecord
 from racos.erasure.verify import BadFragment, check_fragment
+from racos.mvcc.command import CodedValue
 from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
@@ -39,7 +40,7 @@ class Salvage:
 
     def steps(self, scan: Scan) -> Iterator[int]:
         """The work on one segment, which reads all entries of the index; the bytes that each step
-        has cost. A batch whose descriptor is damaged stays where it is."""
+        has cost. What is damaged stays where it is, until it is healed."""
         key: bytes | None = entries.PREFIX
         while key is not None:
             named, key = self._catalog.named(key)
@@ -57,36 +58,42 @@ class Salvage:
         except (Unreadable, DecodeError, ValueError):
             return
         sound: dict[int, list[bytes]] = {}
-        damaged: dict[int, Exception] = {}
         for index, places in entry.fragments.items():
             if places and places[0].segment == scan.number:
-                digests = [value.fragment_digests[index] for value in values]
-                try:
-                    sound[index] = yield from self._checked(scan, places, digests)
-                except (BadFragment, OSError) as problem:
-                    if not records.is_shortage(problem):
-                        damaged[index] = problem
+                sound[index] = yield from self._sound_parts(scan, position, index, places, values)
         now = catalog.settled(position)  # turns have passed since the index was read
         if now is None:
             return
         for index, places in entry.fragments.items():
-            if now.fragments.get(index) != places:
+            if now.fragments.get(index) != places or len(sound.get(index, ())) < len(places):
                 sound.pop(index, None)
-            elif index in damaged:
-                what = f"segment={scan.number} slot={position} fragment={index}"
-                self._report(f"log.damaged {what}: {damaged[index]}")
-                catalog.drop_fragment(position, index)
+        if not sound and now.descriptor.segment != scan.number:
+            return
         self.copied_bytes += sum(len(part) for parts in sound.values() for part in parts)
         held = sum(1 << index for index in sound)
         self._writer.append(PayRecord(lane, round_, Payload(descriptor, True, sound), held, False))
 
-    def _checked(
-        self, scan: Scan, places: Sequence[Place], digests: Sequence[bytes]
+    def _sound_parts(
+        self,
+        scan: Scan,
+        position: int,
+        index: int,
+        places: tuple[Place, ...],
+        values: Sequence[CodedValue],
     ) -> Generator[int, None, list[bytes]]:
-        """One fragment of each value of a batch. Raises BadFragment or OSError."""
-        parts = []
-        for place, digest in zip(places, digests, strict=False):
-            parts.append((yield from self._fetching.blob(scan, place)))
-            check_fragment(parts[-1], digest)
+        """Of one fragment, value by value, up to the first that is damaged or cannot be read."""
+        parts: list[bytes] = []
+        for place, value in zip(places, values, strict=False):
+            try:
+                part = yield from self._fetching.blob(scan, place)
+                check_fragment(part, value.fragment_digests[index])
+            except (BadFragment, OSError) as problem:
+                now = self._catalog.settled(position)
+                if now and now.fragments.get(index) == places and not records.is_shortage(problem):
+                    what = f"segment={scan.number} slot={position} fragment={index}"
+                    self._report(f"log.damaged {what}: {problem}")
+                    self._catalog.drop_fragment(position, index, value.index)
+                break
+            parts.append(part)
             yield place.length
         return parts
