@@ -435,7 +435,10 @@ class Machine:
         elif not self.disk.flip(name, at, 1 << source.randrange(8)):
             return ""
         self.rotten.add(None)
-        for position, (number, offset, length) in (*fragments, *descriptors):
+        dying = [
+            (key, each) for key, dead in catalog._dying.items() for each in dead.entry.places()
+        ]
+        for position, (number, offset, length) in (*fragments, *descriptors, *dying):
             if number == segment and offset < bad.stop and at < offset + length:
                 self.rotten.add(position)
         what = "a sector cannot be read" if is_unreadable else "a bit flips"
