@@ -6,6 +6,7 @@ from racos.mvcc.command import Put
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
 from racos.node.log.catalog import Unreadable
+from racos.node.log.cleaner import END_SECONDS
 from racos.storage.log import Damaged, Place
 from racos.storage.record import SEGMENT_HEADER_BYTES
 from racos.storage.segment import segment_name
@@ -65,6 +66,19 @@ def test_found_by_a_scrub_on_every_member(total, offset, segment_bytes):
         cluster.driver(lane).keeper.scrubber.limits = QUICK
     restart_all_and_read(cluster, 6.0)
     assert sum("log.ended" in line for line in cluster.reports) == total * (segment_bytes > 4096)
+
+
+def test_a_disk_that_spoils_each_new_segment_gets_one_a_minute():
+    cluster = filled(1)
+    log = cluster.driver(0).log
+    cluster.driver(0).keeper.scrubber.limits = QUICK
+    for segment in (1, 2):
+        flip(cluster, 0, segment_name(segment), SEGMENT_HEADER_BYTES + 9)
+        cluster.run(3.0)
+    assert log.last_segment == 2
+    cluster.now += END_SECONDS
+    cluster.run(0.5)
+    assert log.last_segment == 3
 
 
 def test_a_bad_sector_with_the_header_of_an_old_segment(monkeypatch):

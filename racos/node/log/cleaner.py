@@ -29,6 +29,7 @@ from racos.storage.ahead import NotYet
 from racos.storage.log import Scan
 from racos.storage.scan import Stored
 
+END_SECONDS = 60.0  # between two early ends: a disk that spoils all must not fill with segments
 RETRY_SECONDS = 5.0  # until a segment that could not be emptied is tried again; doubles each time
 _RETRY_SECONDS_MAX = 3600.0
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
@@ -73,6 +74,7 @@ class Cleaner:
         "_fetching",
         "_given_up",
         "_log",
+        "_may_end_at",
         "_now",
         "_record",
         "_removed_bytes",
@@ -104,7 +106,7 @@ class Cleaner:
         self._retention = retention
         self._writer = writer
         self._report = common.report
-        self._now = 0.0
+        self._now = self._may_end_at = 0.0
         self._allowance = 0.0  # bytes that may be copied now
         self._scan: Scan | None = None  # of the segment that is being emptied
         self._record: Stored | None = None  # of it, which is being copied
@@ -139,7 +141,8 @@ class Cleaner:
         self._condemn()
         if not may_copy:
             return
-        if self._catalog.reading.bad_segment == self._log.last_segment:
+        if self._catalog.reading.bad_segment == self._log.last_segment and now >= self._may_end_at:
+            self._may_end_at = now + END_SECONDS
             self._report(f"log.ended segment={self._log.last_segment}: no start is to need it")
             self._log.end_segment()
             self._writer.reserve_again()
