@@ -154,6 +154,7 @@ class Node:
             self._reader = DiskReader(self._loop)
             self.mesh = self._make_mesh()
             self.driver = self._start_driver()
+            self._data.note_started()
             self.flusher.has_other_work = self._is_mostly_read
             self.mesh.dismiss(self.driver.store.members.members.removed)
             self._follow_members()

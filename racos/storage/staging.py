@@ -2,6 +2,7 @@
 
 The new one is complete and durable as `index.new` before anything moves; then two renames. So
 whatever a crash leaves tells what to do: with no `index`, the second rename is still to come.
+One that cannot be opened is `index.unusable` while a start tries to rebuild it from the log.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ class IndexPlace:
         self.path = data_dir / INDEX_FOLDER
         self._new = data_dir / f"{INDEX_FOLDER}.new"
         self._old = data_dir / f"{INDEX_FOLDER}.old"
+        self._unusable = data_dir / f"{INDEX_FOLDER}.unusable"
 
     def settle(self) -> None:
         """Finish, or undo, what a crash interrupted. Call it before the index is opened."""
@@ -35,6 +37,26 @@ class IndexPlace:
             self._sync()
         erase(self._new)
         erase(self._old)
+
+    def shelve(self) -> None:
+        """Make way for an index that is rebuilt. This one is kept until that has worked: it may
+        have a state that the log never had."""
+        if self.path.exists():
+            self.path.rename(self._unusable)
+            self._sync()
+
+    def unshelve(self) -> None:
+        """Put that one back, if there is one; what was rebuilt so far goes."""
+        if self._unusable.exists():
+            erase(self.path)
+            self._unusable.rename(self.path)
+            self._sync()
+
+    def discard_shelved(self) -> None:
+        if self._unusable.exists():
+            self._unusable.rename(self._old)  # in one step: a part of it must not be put back
+            self._sync()
+            erase(self._old)
 
     def open(self) -> Index:
         """The index, made if there is none. ShelfError if it cannot be used."""

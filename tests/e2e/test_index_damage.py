@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import random
 import shutil
 import signal
@@ -11,10 +12,14 @@ from pathlib import Path
 
 import pytest
 
+from cluster.members import add, remove
 from cluster.spec import ClusterSpec, lay_out
+from cluster.supervisor import LocalCluster
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client
 from tests.e2e.serving import refusal, serve, serving
+from tests.robustness.faults import wait_gone
+from tests.robustness.load import PATIENCE
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -107,6 +112,26 @@ def test_it_is_rebuilt_from_the_log(
 ) -> None:
     harm(data / "index")
     check(spec, data)
+    assert [each.name for each in data.glob("index*")] == ["index"]
+
+
+def test_an_index_that_is_the_only_copy_outlives_a_start_that_cannot_open_it() -> None:
+    """Its member has taken the state of another one, and is alone now."""
+    with LocalCluster(1) as cluster:
+        with channel(cluster.endpoint("n1")) as opened:
+            Client(opened).put(key=b"k", value=b"from before")
+        add(cluster, 1, PATIENCE)
+        remove(cluster, "n1", PATIENCE)
+        cluster.stop("n2")
+        with (cluster.data_path("n2") / "index" / "LOCK").open("w") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            cluster.start("n2")
+            wait_gone(cluster, ["n2"], PATIENCE)
+        assert "it is kept" in cluster.log_path("n2").read_text()
+        cluster.start("n2")
+        cluster.wait_ready(PATIENCE)
+        with channel(cluster.endpoint("n2")) as opened:
+            assert Client(opened).range(key=b"k").kvs[0].value == b"from before"
 
 
 def test_an_older_copy_is_brought_up_to_date(spec: ClusterSpec, pristine: Path, data: Path) -> None:

@@ -165,6 +165,45 @@ def test_a_damaged_index_is_made_anew_from_a_whole_log(tmp_path: Path) -> None:
     assert not aside(tmp_path)
 
 
+def rebuilding(path: Path, why: str, members: int = 3) -> DataDir:
+    """A start has failed for its index, in which is a file `mine`; the next try is under way."""
+    data = datadir(path, members)
+    data.open()
+    (path / "index" / "mine").touch()
+    data.mend(ShelfError(why))
+    data.open()
+    assert not (path / "index" / "mine").exists()
+    return data
+
+
+@pytest.mark.parametrize(
+    ("why", "members"),
+    [("IO error: Permission denied", 3), ("IO error: Permission denied", 1), ("Corruption", 1)],
+)
+def test_an_index_that_the_log_cannot_replace_is_put_back(tmp_path: Path, why, members) -> None:
+    with pytest.raises(ShelfError, match=f"{why}; it is kept.*: slots are missing"):
+        rebuilding(tmp_path, why, members).mend(Damaged("slots are missing"))
+    assert (tmp_path / "index" / "mine").exists()
+    assert not aside(tmp_path)
+
+
+@pytest.mark.parametrize("why", ["Corruption", "IO error: No such file or directory"])
+def test_or_aside_with_the_log_if_it_is_damaged_and_others_can_help(tmp_path: Path, why) -> None:
+    rebuilding(tmp_path, why).mend(Damaged("slots are missing"))
+    assert (tmp_path / "damaged-1" / "index" / "mine").exists()
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+def test_it_goes_only_once_a_start_without_it_has_succeeded(tmp_path: Path, has_started) -> None:
+    data = rebuilding(tmp_path, "Corruption")
+    if has_started:
+        data.note_started()
+    data.close()
+    started(datadir(tmp_path))
+    assert (tmp_path / "index" / "mine").exists() != has_started
+    assert [each.name for each in tmp_path.glob("index*")] == ["index"]
+
+
 def test_without_the_whole_log_it_is_put_aside_too(tmp_path: Path) -> None:
     started(datadir(tmp_path))
     data = datadir(tmp_path)

@@ -21,7 +21,7 @@ from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
 from racos.storage.disk import Disk, OsDisk
-from racos.storage.index import DAMAGED, Index, erase
+from racos.storage.index import DAMAGED, Index
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
 from racos.storage.staging import INDEX_FOLDER, IndexPlace
@@ -57,10 +57,13 @@ class DataDir:
         self._grants_leases = config.max_clock_drift > 0
         self._log: Log | None = None
         self.index: Index | None = None
+        self._unusable: ShelfError | None = None  # why the index is being rebuilt
         self.place = IndexPlace(self._path, **self._ids)
 
     def open(self) -> Index:
         """Open everything; the index. LogError, ShelfError or OSError: see `mend`."""
+        if self._unusable is None:
+            self.place.unshelve()  # an earlier start has ended before the index was rebuilt
         self.place.settle()
         folder = self._path / LOG_FOLDER
         # A link that leads nowhere raises OSError: a disk that is not mounted is no damage.
@@ -109,15 +112,26 @@ class DataDir:
         self.close()
         if isinstance(error, ShelfFull):
             raise error
+        if self._unusable is not None:
+            self.place.unshelve()
+            unusable, self._unusable, is_whole = self._unusable, None, False
+            if _may_pass(unusable) or not self._may_ask:
+                raise ShelfError(f"{unusable}; it is kept, as the log cannot replace it: {error}")
         if isinstance(error, ShelfError) and is_whole:
             log.warning("index.rebuilt from the log, as it cannot be used: %s", error)
-            erase(self.place.path)
+            self.place.shelve()
+            self._unusable = error
         elif self._may_ask and (isinstance(error, Damaged) or self._is_damage(error)):
             place = set_aside(self._path, str(error))
             text = str(error).removesuffix("; nothing was changed")
             log.error("recover.begun %s; log and index are in %s now", text, place)
         else:
             raise error
+
+    def note_started(self) -> None:
+        """A start on what `open` gave has succeeded."""
+        self._unusable = None
+        self.place.discard_shelved()
 
     def _is_damage(self, error: Exception) -> bool:
         """Of an index; not what another start, or more room on the disk, would cure."""
@@ -143,6 +157,11 @@ class DataDir:
         self.close()
         self.place.install()
         return self.open()
+
+
+def _may_pass(error: ShelfError) -> bool:
+    """Whether the index may open at another start: rights, a lock, a disk that fails for now."""
+    return "IO error" in str(error) and "No such file" not in str(error)
 
 
 def may_ask(config: NodeConfig) -> bool:
