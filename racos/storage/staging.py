@@ -12,9 +12,10 @@ from pathlib import Path
 from racos.storage.disk import OsDisk
 from racos.storage.index import MEMTABLE_BYTES, Index, erase
 
-__all__ = ["INDEX_FOLDER", "IndexPlace"]
+__all__ = ["INDEX_FOLDER", "INDEX_SUFFIXES", "IndexPlace"]
 
 INDEX_FOLDER = "index"
+INDEX_SUFFIXES = ("", ".new", ".old", ".unusable")  # of all that a crash may leave
 
 
 class IndexPlace:

@@ -204,6 +204,12 @@ def test_it_goes_only_once_a_start_without_it_has_succeeded(tmp_path: Path, has_
     assert [each.name for each in tmp_path.glob("index*")] == ["index"]
 
 
+def test_by_hand_it_is_put_aside_with_the_rest(tmp_path: Path) -> None:
+    rebuilding(tmp_path, "Corruption").close()
+    assert (set_aside(tmp_path, "by hand") / "index.unusable" / "mine").exists()
+    assert not started(datadir(tmp_path)).kept
+
+
 def test_without_the_whole_log_it_is_put_aside_too(tmp_path: Path) -> None:
     started(datadir(tmp_path))
     data = datadir(tmp_path)
