@@ -190,6 +190,15 @@ def test_a_sector_that_is_gone_is_damage_and_does_not_end_the_node(
     assert driver.healer.statistics().missing == 0
 
 
+def test_a_shortage_of_memory_is_no_damage(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = filled()
+    bad_sector(monkeypatch, cluster, 1, cluster.driver(1).catalog.held_places()[0][2], errno.ENOMEM)
+    passes(cluster, 1)
+    assert any(line.startswith("scrub.skipped") for line in cluster.reports)
+    assert damages(cluster) == []
+    assert figures(cluster, 1).damaged_records == 0
+
+
 def test_the_rate_bounds_it_and_none_means_none() -> None:
     slow = filled(Scrubbing(bytes_per_second=1000, pause_seconds=1.0))
     before = figures(slow, 0).read_bytes

@@ -49,8 +49,11 @@ async def test_two_of_five_at_once(five: LocalCluster) -> None:
 async def test_a_bad_byte_beside_a_lost_disk_is_named_by_its_key(three: LocalCluster) -> None:
     """One fault more than f. What the manual says to do then brings the member back."""
 
+    states = []
+
     def readiness() -> object:
-        return rows(three)[2]["ready"]
+        states.append(rows(three)[2]["ready"])
+        return states[-1]
 
     async with Client("n3", three.endpoint("n3"), []) as client:
         assert (await client.put("lost", new_value(100_000), PATIENCE)).outcome is Outcome.OK
@@ -62,6 +65,7 @@ async def test_a_bad_byte_beside_a_lost_disk_is_named_by_its_key(three: LocalClu
     harm(three, "n3", WIPED, 0)
     three.start("n3")
     await until("named", lambda: readiness() == "values lost", 2 * PATIENCE)
+    assert "lacks fragments" in states
     assert re.search(r"heal\.lost position=\d+ key='lost'", three.log_path("n3").read_text())
     async with Client("n1", three.endpoint("n1"), []) as client:
         await client.delete("lost")
