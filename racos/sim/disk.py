@@ -30,7 +30,7 @@ class SimDisk(MemDisk):
     def __init__(self, source: random.Random | None = None) -> None:
         super().__init__(source)
         self.steps_left: int | None = None
-        self.is_short = False  # of memory: nothing can be read
+        self.read_error = 0  # with which every read fails for now
         self.unreadable: dict[str, list[range]] = {}  # offsets, by file
 
     def open(self, name: str) -> MemFile:
@@ -40,8 +40,8 @@ class SimDisk(MemDisk):
         return _File(self, super().create(name)._inode, name)
 
     def check_read(self, name: str, offset: int, length: int) -> None:
-        if self.is_short:
-            raise FailedRead(errno.ENOMEM, os.strerror(errno.ENOMEM))
+        if self.read_error:
+            raise FailedRead(self.read_error, os.strerror(self.read_error))
         for bad in self.unreadable.get(name, ()):
             if offset < bad.stop and bad.start < offset + length:
                 raise FailedRead(errno.EIO, os.strerror(errno.EIO))

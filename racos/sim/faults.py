@@ -4,6 +4,8 @@ out changes the others as little as possible.
 
 from __future__ import annotations
 
+import errno
+import os
 import random
 from collections.abc import Callable, Sequence
 
@@ -215,11 +217,18 @@ class Faults:
                 self._trace(what)
 
     def _shortage(self, source: random.Random) -> None:
-        """On one node, or on all at one time."""
+        self._fail_reads(source, errno.ENOMEM)
+
+    def _io_error(self, source: random.Random) -> None:
+        self._fail_reads(source, errno.EIO)
+
+    def _fail_reads(self, source: random.Random, code: int) -> None:
+        """For a while, on one node or on all."""
         for machine in [self._some(source)] if source.random() < 0.6 else self._machines:
-            self._trace(f"n{machine.lane} is short of memory")
-            machine.disk.is_short = True
-            self._events.after(source.uniform(0.02, 0.5), setattr, machine.disk, "is_short", False)
+            self._trace(f"reads of n{machine.lane} fail: {os.strerror(code)}")
+            machine.disk.read_error = code
+            machine.had_io_errors |= code == errno.EIO
+            self._events.after(source.uniform(0.02, 0.5), setattr, machine.disk, "read_error", 0)
 
     def _wipe(self, source: random.Random) -> None:
         self._lose(source, "wipe")

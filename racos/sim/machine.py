@@ -20,7 +20,6 @@ from racos.mvcc.members.commands import Occupant
 from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.driver import Driver
-from racos.node.log.records import is_shortage
 from racos.node.log.retention import read_start
 from racos.node.peers.wire import Hello
 from racos.node.ports import WAKE_SECONDS_MIN, World
@@ -144,6 +143,7 @@ class Machine:
         self.reports: list[str] = []
         # Positions of batches in which synced bits have flipped; None for the rest of the log.
         self.rotten: set[int | None] = set()
+        self.had_io_errors = False  # that have passed: it may have taken anything for damaged
         self.has_refused = False  # to start, because of that
         self.disk = SimDisk(random.Random(f"disk {lane} {options.seed}"))
         if options.loses_disks:  # the cluster is not new: nobody wonders at the first start
@@ -195,9 +195,9 @@ class Machine:
             self._die(power=True, why="lost power while starting")
             return
         except OSError as error:
-            if isinstance(error, FailedRead) and not is_shortage(error):
+            if isinstance(error, FailedRead) and not self.disk.read_error:
                 self.has_refused = True
-            elif error.errno in NO_SPACE or is_shortage(error):
+            elif error.errno in NO_SPACE or isinstance(error, FailedRead):
                 self._die(power=False, why=f"cannot start yet: {error}")
             else:
                 raise
@@ -369,7 +369,7 @@ class Machine:
         driver.catalog.dropped = self._check_drop
 
     def _check_drop(self, position: int) -> None:
-        if position not in self.rotten:
+        if position not in self.rotten and not self.had_io_errors:
             raise Violation("drops", f"n{self.lane} drops a sound fragment of slot {position}")
 
     def kill(self, *, power: bool, why: str) -> None:

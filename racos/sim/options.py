@@ -39,6 +39,7 @@ FAULTS = (
     "rot",  # bits of synced fragments flip, on f nodes at most
     "decay",  # with rot, on the same nodes: of any synced byte of the log; sectors go bad
     "shortage",  # of memory: for a while nothing can be read from the log, on any number of nodes
+    "io_error",  # likewise, with the error of a bad sector
     "wipe",  # a node dies and its disk is empty when it starts again, on f nodes at a time
     "damage",  # likewise, but a bit of what it synced has flipped: it puts all of that aside
     "full",  # the disks of some nodes have next to no space left for a while
@@ -49,7 +50,19 @@ FAULTS = (
 )
 # Drawn apart: see `_timed`, `_lossy`, `_replacing`, `_filled`, `_narrowed` and `_served`.
 _GROWING = 0.05  # of the seeds
-_APART = ("rot", "decay", "shortage", "wipe", "damage", "replace", "full", "away", "grow", "narrow")
+_APART = (
+    "rot",
+    "decay",
+    "shortage",
+    "io_error",
+    "wipe",
+    "damage",
+    "replace",
+    "full",
+    "away",
+    "grow",
+    "narrow",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -405,10 +418,13 @@ def _filled(options: Options) -> Options:
 
 def _decaying(options: Options) -> Options:
     """In half of the worlds where fragments rot, so does the rest of the log. In half of them, and
-    of those that lose disks, reads fail now and then."""
+    of those that lose disks, memory is short now and then. In some others disks fail for a
+    moment."""
     source = random.Random(f"decay {options.seed}")
     may = {"decay": options.on("rot"), "shortage": options.on("rot") or options.loses_disks}
     more = [fault for fault, is_met in may.items() if source.random() < 0.5 and is_met]
+    if not options.on("rot") and options.large and source.random() < 0.1:
+        more.append("io_error")  # not with rot: no drop is checked then
     return replace(options, faults=(*options.faults, *more))
 
 

@@ -227,7 +227,7 @@ class World:
             machine = self.machines[lane]
             machine.sync_fails, machine.sync_factor = False, 1.0
             machine.drain()
-            machine.disk.is_short = False
+            machine.disk.read_error = 0
             machine.clock.set_rate(1.0)
             machine.is_away = False
             if machine.paused:
