@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from racos.core.engine import QUEUE
-from racos.errors import ShelfError
+from racos.errors import ShelfError, ShelfFull
 from racos.node.disk.datadir import ASIDE_MAX, LOG_FOLDER, DataDir, aside, set_aside
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import identify
@@ -202,6 +202,13 @@ def test_it_goes_only_once_a_start_without_it_has_succeeded(tmp_path: Path, has_
     started(datadir(tmp_path))
     assert (tmp_path / "index" / "mine").exists() != has_started
     assert [each.name for each in tmp_path.glob("index*")] == ["index"]
+
+
+def test_it_outlives_a_disk_without_room_for_a_second_one(tmp_path: Path) -> None:
+    with pytest.raises(ShelfFull):
+        rebuilding(tmp_path, "Corruption").mend(ShelfFull("No space left on device"))
+    started(datadir(tmp_path))
+    assert (tmp_path / "index" / "mine").exists()
 
 
 def test_by_hand_it_is_put_aside_with_the_rest(tmp_path: Path) -> None:

@@ -4,12 +4,13 @@ import errno
 
 import pytest
 
-from racos.mvcc.command import Put, Range, Txn
+from racos.mvcc.command import Compact, Put, Range, Txn
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log.catalog import GRACE_SECONDS
 from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
-from tests.node.test_scrubber import QUICK, bad_sector, flip, value
+from tests.node.test_scrubber import QUICK, bad_sector, figures, flip, passes, value
 
 KEYS = (b"a", b"b", b"c")
 
@@ -96,3 +97,45 @@ def test_a_damaged_surplus_fragment_is_pruned_like_a_sound_one():
     cluster.start(2)
     cluster.run(3.0)
     assert list(catalog.known(position).fragments) == [0]
+    assert not catalog._dropped.batches
+
+
+def test_a_fragment_that_cannot_be_healed_is_counted_once_by_the_scrubber():
+    cluster = one_batch(1)
+    flip(cluster, 0, segment_name(1), part(cluster, 0, 0).offset)
+    cluster.driver(0).keeper.scrubber.limits = QUICK
+    passes(cluster, 0, 3)
+    assert figures(cluster, 0).dropped_fragments == 1
+
+
+def test_a_bad_sector_withholds_only_the_value_in_it(monkeypatch):
+    cluster = one_batch(1)
+    bad_sector(monkeypatch, cluster, 0, part(cluster, 0, 1))
+    catalog = cluster.driver(0).catalog
+    position = catalog.held_places()[0][0]
+    assert not catalog.fragments(position, 1, -1)
+    assert [bool(catalog.places(position, at, -1)) for at in range(3)] == [True, False, True]
+
+
+def test_so_does_a_bad_byte_that_another_member_finds():
+    cluster = one_batch(3)
+    flip(cluster, 1, segment_name(1), part(cluster, 1, 1).offset)
+    cluster.crash(2)
+    cluster.driver(0).values.load(cluster.driver(0).store.range(Range(b"b")).kvs[0].value, id)
+    cluster.run(0.5)
+    catalog = cluster.driver(1).catalog
+    position = catalog.held_places()[0][0]
+    assert [bool(catalog.places(position, at, -1)) for at in range(3)] == [True, False, True]
+
+
+def test_nothing_is_remembered_of_a_batch_that_is_gone():
+    cluster = one_batch(1)
+    catalog = cluster.driver(0).catalog
+    flip(cluster, 0, segment_name(1), part(cluster, 0, 0).offset)
+    assert isinstance(read(cluster, 0, b"a"), Exception)
+    assert catalog._dropped.batches
+    for key in (*KEYS, b"later"):
+        cluster.do(0, Put(key, b"small"))
+    cluster.do(0, Compact(cluster.driver(0).store.revision))
+    cluster.run(GRACE_SECONDS + 3.0)
+    assert not catalog._dropped.batches

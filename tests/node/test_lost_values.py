@@ -5,6 +5,7 @@ import errno
 
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Compact, Put, Range, Txn
+from racos.node.common import KEY_BYTES, shown_key
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
 from racos.storage.segment import segment_name
@@ -47,7 +48,9 @@ def test_all_keys_of_the_batch_are_named_and_putting_them_again_ends_it():
     cluster.do(0, Txn((), tuple(Put(key, value(9, 300)) for key in keys), ()))
     cluster.run(0.5)
     rebuilt = lose(cluster, 2)
-    cluster.run(12.0)
+    cluster.run(6.0)
+    assert (rebuilt.healer.statistics().failed, named(cluster)) == (1, []), "once may be chance"
+    cluster.run(6.0)
     assert rebuilt.replica.vow.silent
     assert len(rebuilt.healer.statistics().corrupt) == rebuilt.healer.statistics().missing == 1
     for text in ("key='a'", r"key='two\nlines'"):
@@ -97,3 +100,8 @@ def test_what_could_not_be_read_for_a_while_is_still_rebuilt(monkeypatch):
     cluster.run(3.0)
     assert not rebuilt.healer.statistics().corrupt
     assert not rebuilt.replica.vow.silent
+
+
+def test_a_key_in_a_report_is_cut_where_it_says_so():
+    assert shown_key(b"k" * KEY_BYTES) == repr("k" * KEY_BYTES)
+    assert shown_key(b"k" * KEY_BYTES + b"more") == repr("k" * KEY_BYTES) + ".."

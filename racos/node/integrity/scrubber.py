@@ -269,7 +269,7 @@ class Scrubber:
                 if entry is None or entry.fragments.get(index) != places:
                     break  # dead, moved or dropped meanwhile
                 if problem is not None:
-                    self._dropped += 1
+                    self._dropped += self._catalog.held(position) >> index & 1  # once
                     self._tell(scan, place.offset, f"slot={position} fragment={index}: {problem}")
                     self._catalog.drop_fragment(position, index, value.index)
                     break
