@@ -29,7 +29,7 @@ from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
 from racos.storage.ballast import BALLAST_NAME
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME, DirectoryLock
-from racos.storage.staging import INDEX_FOLDER, INDEX_SUFFIXES
+from racos.storage.staging import INDEX_FOLDERS
 
 __all__ = ["begin_alone", "is_under_way"]
 
@@ -126,7 +126,7 @@ def _install(directory: Path) -> Path:
     before = directory / str(json.loads((noted / _NOTE).read_bytes())["before"])
     if (draft / LOG_FOLDER).exists():  # what is in the directory is the old one's
         before.mkdir(mode=0o700, exist_ok=True)
-        indexes = [directory / f"{INDEX_FOLDER}{suffix}" for suffix in INDEX_SUFFIXES]
+        indexes = [directory / name for name in INDEX_FOLDERS]
         old = [*indexes, *aside(directory), directory / LOG_FOLDER, directory / IDENTITY_NAME]
         for path in old:
             if path.exists():

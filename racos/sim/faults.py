@@ -205,15 +205,15 @@ class Faults:
             self._events.after(source.uniform(0.1, 2.0), machine.drain)
 
     def _rot(self, source: random.Random) -> None:
-        if self.rotting:
-            machine = self._machines[source.choice(self.rotting)]
-            for what in filter(None, [machine.rot(source) for _ in range(_FLIPS)]):
-                self._trace(f"a bit flips in {what}")
+        self._spoil(source, Machine.rot)
 
     def _decay(self, source: random.Random) -> None:
+        self._spoil(source, Machine.decay)
+
+    def _spoil(self, source: random.Random, how: Callable[[Machine, random.Random], str]) -> None:
         if self.rotting:
             machine = self._machines[source.choice(self.rotting)]
-            for what in filter(None, [machine.decay(source) for _ in range(_FLIPS)]):
+            for what in filter(None, [how(machine, source) for _ in range(_FLIPS)]):
                 self._trace(what)
 
     def _shortage(self, source: random.Random) -> None:

@@ -143,8 +143,8 @@ class Machine:
         self.reports: list[str] = []
         # Positions of batches in which synced bits have flipped; None for the rest of the log.
         self.rotten: set[int | None] = set()
-        self.had_io_errors = False  # that have passed: it may have taken anything for damaged
         self.has_refused = False  # to start, because of that
+        self.had_io_errors = False  # that have passed: it may have taken anything for damaged
         self.disk = SimDisk(random.Random(f"disk {lane} {options.seed}"))
         if options.loses_disks:  # the cluster is not new: nobody wonders at the first start
             write_vow(self.disk, Written(lane + 1, fresh=False, kept=True, upto=-1))
@@ -408,7 +408,7 @@ class Machine:
         if not self.disk.flip(segment_name(place.segment), at, 1 << source.randrange(8)):
             return ""
         self.rotten.add(position)
-        return f"fragment {index} of slot {position} on n{self.lane}"
+        return f"a bit flips in fragment {index} of slot {position} on n{self.lane}"
 
     def decay(self, source: random.Random) -> str:
         """As `rot`, but of any byte of the log, half of the time one of a descriptor; or a sector

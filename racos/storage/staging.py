@@ -12,10 +12,11 @@ from pathlib import Path
 from racos.storage.disk import OsDisk
 from racos.storage.index import MEMTABLE_BYTES, Index, erase
 
-__all__ = ["INDEX_FOLDER", "INDEX_SUFFIXES", "IndexPlace"]
+__all__ = ["INDEX_FOLDER", "INDEX_FOLDERS", "IndexPlace"]
 
 INDEX_FOLDER = "index"
-INDEX_SUFFIXES = ("", ".new", ".old", ".unusable")  # of all that a crash may leave
+# It, and all that a crash may leave beside it.
+INDEX_FOLDERS = tuple(INDEX_FOLDER + suffix for suffix in ("", ".new", ".old", ".unusable"))
 
 
 class IndexPlace:

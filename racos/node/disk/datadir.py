@@ -24,7 +24,7 @@ from racos.storage.disk import Disk, OsDisk
 from racos.storage.index import DAMAGED, Index
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
-from racos.storage.staging import INDEX_FOLDER, INDEX_SUFFIXES, IndexPlace
+from racos.storage.staging import INDEX_FOLDER, INDEX_FOLDERS, IndexPlace
 from racos.storage.vow import VowFile, open_vow
 
 __all__ = ["ASIDE", "LOG_FOLDER", "DataDir", "aside", "may_ask", "set_aside", "takes_vow"]
@@ -205,7 +205,7 @@ def set_aside(path: Path, why: str) -> Path:
     place = path / f"{ASIDE}{_number(there[-1]) + 1 if there else 1}"
     place.mkdir(mode=0o700)
     # The log last: as long as it is there, a start finds the damage again.
-    for name in (*[INDEX_FOLDER + suffix for suffix in INDEX_SUFFIXES], LOG_FOLDER):
+    for name in (*INDEX_FOLDERS, LOG_FOLDER):
         if (path / name).exists():
             (path / name).rename(place / name)
             for folder in (place, path):
