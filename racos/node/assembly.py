@@ -23,6 +23,7 @@ from racos.node.integrity.scrubber import Scrubber
 from racos.node.log.checkpoint import Checkpoint, read_applied, read_configs
 from racos.node.log.cleaner import Cleaner
 from racos.node.log.keeper import Background, Keeper
+from racos.node.log.known_damage import KnownDamage
 from racos.node.log.retention import Retention, read_start
 from racos.node.log.writer import LogWriter
 from racos.node.peers.outbound import Outbound
@@ -93,7 +94,9 @@ def assemble(
     )
     # The index: its steps, what is done beside them, and whether it may be shown.
     checkpoint = Checkpoint(common, store, keeper, options.flushes, now)
-    background = Background(applier, checkpoint, keeper)
+    reading = keeper.catalog.reading
+    damage = KnownDamage(common, reading, keeper.retention, keeper.writer, calls.submit)
+    background = Background(applier, checkpoint, keeper, damage if kit.forgets else None)
     proof = Proof(
         common,
         applier,

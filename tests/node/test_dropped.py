@@ -7,6 +7,7 @@ import pytest
 from racos.mvcc.command import Compact, Put, Range, Txn
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log import entries
 from racos.node.log.catalog import GRACE_SECONDS
 from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
@@ -139,3 +140,16 @@ def test_nothing_is_remembered_of_a_batch_that_is_gone():
     cluster.do(0, Compact(cluster.driver(0).store.revision))
     cluster.run(GRACE_SECONDS + 3.0)
     assert not catalog._dropped.batches
+
+
+def test_many_dropped_fragments_cost_an_idle_member_no_look_into_the_index(monkeypatch):
+    cluster = one_batch(1)
+    for number in range(50):
+        cluster.do(0, Put(b"k%d" % number, value(number)))
+    cluster.run(0.5)
+    driver, looks = cluster.driver(0), []
+    for position, index, _ in driver.catalog.held_places():
+        driver.catalog.drop_fragment(position, index)
+    monkeypatch.setattr(entries, "decode", looks.append)
+    driver.catalog.free(0)
+    assert looks == []

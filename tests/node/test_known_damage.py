@@ -6,7 +6,7 @@ from racos.mvcc.command import Put
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
 from racos.node.log.catalog import Unreadable
-from racos.node.log.cleaner import END_SECONDS
+from racos.node.log.known_damage import END_SECONDS
 from racos.storage.log import Damaged, Place
 from racos.storage.record import SEGMENT_HEADER_BYTES
 from racos.storage.segment import segment_name
@@ -30,13 +30,7 @@ def filled(total, segment_bytes=1 << 20):
 
 def restart_all_and_read(cluster, seconds=3.0):
     lanes = range(cluster.quorum.total)
-    for _ in range(2):
-        cluster.run(seconds / 3)
-        cluster.do(0, Put(b"any", b"write"))
-        cluster.run(seconds / 3)
-        for lane in lanes:
-            cluster.driver(lane).keeper._shelf.flush()  # as it is every 30 seconds
-    cluster.run(0.1)
+    cluster.run(seconds)  # nobody writes
     for lane in lanes:
         cluster.crash(lane)
     for lane in lanes:
@@ -103,3 +97,27 @@ def test_found_by_a_read(monkeypatch, part):
             catalog.descriptor(position)
     assert cluster.value(1, b"k0") == value(0)
     restart_all_and_read(cluster)
+
+
+def test_the_empty_writes_are_few_and_change_nothing():
+    cluster = filled(3)
+    driver = cluster.driver(1)
+    revision, commands = driver.store.revision, driver.applier.commands
+    flip(cluster, 1, segment_name(1), SEGMENT_HEADER_BYTES + 9)
+    driver.keeper.scrubber.limits = QUICK
+    cluster.run(10.0)
+    assert 1 <= driver.applier.commands - commands <= 2
+    assert driver.store.revision == revision
+
+
+def test_they_are_tried_again_when_there_was_no_quorum():
+    cluster = filled(3)
+    for lane in (0, 2):
+        cluster.crash(lane)
+    flip(cluster, 1, segment_name(1), SEGMENT_HEADER_BYTES + 9)
+    cluster.driver(1).keeper.scrubber.limits = QUICK
+    cluster.run(10.0)
+    assert len(cluster.driver(1).batcher) <= 2
+    for lane in (0, 2):
+        cluster.start(lane)
+    restart_all_and_read(cluster, 6.0)

@@ -193,6 +193,7 @@ def test_a_fragment_that_cannot_be_read_comes_from_the_others(
         cluster.do(number % 2, Put(b"k%d" % number, value(number, 300)))
     cluster.run(0.5)
     driver = cluster.driver(2)
+    driver.keeper.cleaner.limits = Space(bytes_per_second=0)  # it would find them sound again
     read = driver.log.read
     broken = [True]
 

@@ -3,6 +3,7 @@
 import errno
 import os
 import random
+from functools import partial
 
 import pytest
 
@@ -19,10 +20,18 @@ KEYS = 60
 KEPT = {b"k%d" % number: random.Random(number).randbytes(600) for number in range(0, KEYS, 6)}
 
 
+def post_garbled(post, part, frame):
+    sender, receiver, header, blobs = frame
+    if receiver == 1:
+        blobs = [blob.replace(part, part[::-1]) for blob in blobs]
+    post((sender, receiver, header, blobs))
+
+
 class Scene:
     """Three members without scrubs; a sixth of the values in their first segments stays."""
 
-    def __init__(self):
+    def __init__(self, garbled=b""):
+        """`garbled`: these bytes of a fragment arrive wrong at the second member."""
         space = Space(history_bytes=0, grace_seconds=0.2)
         self.cluster = cluster = Cluster(3, 1, 2, space=space, segment_bytes=16384)
         cluster.run(0.2)
@@ -30,6 +39,8 @@ class Scene:
         for driver in map(cluster.driver, range(3)):
             driver.keeper.scrubber.limits = Scrubbing(0)
             driver.catalog.dropped = self.dropped.append
+        if garbled:
+            cluster.post = partial(post_garbled, cluster.post, garbled)
         for key in (b"k%d" % number for number in range(KEYS)):
             cluster.do(0, Put(key, KEPT.get(key, b"x" * 600)))
         cluster.run(0.3)
@@ -93,6 +104,20 @@ def test_a_damaged_fragment_is_named_and_not_copied():
     assert scene.said(f"log.damaged segment=1 slot={scene.position} fragment=1") == 1
     assert scene.dropped == [scene.position]
     assert scene.driver.keeper.statistics().damaged == 1
+    scene.assert_whole()
+
+
+def test_a_dropped_fragment_does_not_become_good_by_a_copy():
+    """It was wrong before it was logged, so the checksum of its record says nothing."""
+    scene = Scene(garbled=KEPT[b"k6"][-20:])
+    del scene.cluster.post
+    healer = scene.driver.healer
+    usual, healer.limits = healer.limits, healer.limits._replace(batches=0)
+    scene.driver.catalog.drop_fragment(scene.position, 1)  # as a read does
+    assert not scene.empty()
+    assert not scene.driver.catalog.held(scene.position)
+    healer.limits = usual
+    assert scene.goes(3.0)
     scene.assert_whole()
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from racos.core.effects import Chunk
-from racos.core.generations import Generations
+from racos.core.generations import NOWHERE, Generations
 from racos.core.messages import Ask, Beat, Buffer
 from racos.core.peers import ANSWER_SECONDS_MAX
 from racos.core.quorum import bits
@@ -164,6 +164,8 @@ class Guests:
         """History, as far as its generation goes."""
         catalog, end, tell = self._driver.catalog, self._driver.frontier, self._driver.tell
         self.waiting.pop(peer, None)
+        if self._number == NOWHERE:
+            return  # it has nothing, and knows no generation
         if guest.generation != self._number:
             known = self._generations.known
             if guest.generation >= len(known) or not position:
@@ -212,7 +214,7 @@ class Guests:
         """They hear how far this replica is, and are asked if they are further."""
         driver = self._driver
         behind = self.linked >> driver.quorum.total << driver.quorum.total
-        driver.values.guests = behind
+        driver.values.guests = driver.keeper.descriptors.guests = behind
         if not self.known:
             return
         replica = driver.replica

@@ -205,12 +205,11 @@ class Catalog:
         """Forget dead batches after their time, if what killed them lies below `passed`: every
         replica that is behind it will take the state and not apply what needed the value.
         """
-        for position in [each for each in self._dropped.batches if self._entry(each) is None]:
-            del self._dropped.batches[position]
         for position, dying in list(self._dying.items()):
             if dying.until > self.now or dying.killed_by >= passed:
                 return
             del self._dying[position]
+            self._dropped.batches.pop(position, None)
             for place in dying.entry.places():
                 self.serving[place.segment] -= 1
 
@@ -389,6 +388,7 @@ class Catalog:
         settled = min(self.past.floor, self._decided[0][0]) if self._decided else self.past.floor
         for old in [each for each in self._open if each < settled]:
             del self._open[old]
+            self._dropped.batches.pop(old, None)
 
     # -- start -------------------------------------------------------------------------------------
 

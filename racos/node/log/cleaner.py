@@ -6,8 +6,8 @@ One in which less than a share is named is emptied first: what is named is copie
 in slices, at most `bytes_per_second`, and the index names the copies from then on. They are as good
 as the originals once the index is durable, and not before; so the segment goes then.
 
-A start that meets damage gives up the whole log. It reads the last segments, and the header of each
-one. So a segment that is known to be damaged is ended early, and emptied if its header is.
+A start reads the header of each segment, and gives up the whole log if one is damaged. So a segment
+whose header is known to be is emptied, however much is in it.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ from racos.storage.ahead import NotYet
 from racos.storage.log import Scan
 from racos.storage.scan import Stored
 
-END_SECONDS = 60.0  # between two early ends: a disk that spoils all must not fill with segments
 RETRY_SECONDS = 5.0  # until a segment that could not be emptied is tried again; doubles each time
 _RETRY_SECONDS_MAX = 3600.0
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
@@ -74,7 +73,6 @@ class Cleaner:
         "_fetching",
         "_given_up",
         "_log",
-        "_may_end_at",
         "_now",
         "_record",
         "_removed_bytes",
@@ -106,7 +104,7 @@ class Cleaner:
         self._retention = retention
         self._writer = writer
         self._report = common.report
-        self._now = self._may_end_at = 0.0
+        self._now = 0.0
         self._allowance = 0.0  # bytes that may be copied now
         self._scan: Scan | None = None  # of the segment that is being emptied
         self._record: Stored | None = None  # of it, which is being copied
@@ -141,11 +139,6 @@ class Cleaner:
         self._condemn()
         if not may_copy:
             return
-        if self._catalog.reading.bad_segment == self._log.last_segment and now >= self._may_end_at:
-            self._may_end_at = now + END_SECONDS
-            self._report(f"log.ended segment={self._log.last_segment}: no start is to need it")
-            self._log.end_segment()
-            self._writer.reserve_again()
         if self._scan is None:
             self._choose()
         while self._scan is not None and self._allowance > 0 and not self._fetching.busy:
@@ -282,7 +275,9 @@ class Cleaner:
         if entry is None:
             return
         found = entries.joined(decoded.held, stored.blob_places, values) if values else {}
-        wanted = {i: places for i, places in found.items() if entry.fragments.get(i) == places}
+        sound = self._catalog.held(position)  # a dropped one is checked by its digest, at the end
+        named = {i: places for i, places in entry.fragments.items() if sound >> i & 1}
+        wanted = {i: places for i, places in found.items() if named.get(i) == places}
         if not wanted and entry.descriptor != stored.blob_places[0]:
             return
         if not scan.intact(stored):

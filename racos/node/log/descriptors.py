@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from racos.core.messages import Payload, PayRecord
+from racos.core.quorum import bits
 from racos.node.common import Common
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.history import TOLD_BYTES_MAX
@@ -25,20 +26,33 @@ ASKED_BYTES_MAX: Final = 1 << 20  # and none more from so many bytes on
 class Descriptors:
     """One per node."""
 
-    __slots__ = ("_asked_at", "_catalog", "_peers", "_report", "_tell", "_turn", "_writer")
+    __slots__ = (
+        "_asked_at",
+        "_catalog",
+        "_peers",
+        "_report",
+        "_tell",
+        "_turn",
+        "_writer",
+        "guests",
+    )
 
     def __init__(self, common: Common, catalog: Catalog, writer: LogWriter) -> None:
         self._catalog = catalog
         self._writer = writer
         self._tell = common.tell
         self._report = common.report
-        self._peers = [lane for lane in range(common.quorum.total) if lane != common.me]
+        self._peers = common.quorum.everyone & ~(1 << common.me)  # bit set
+        self.guests = 0  # likewise, of peers behind the lanes: one that leaves may be the only one
         self._turn = 0
         self._asked_at = 0.0
 
     def tick(self, now: float) -> None:
         damaged = self._catalog.reading.damaged
-        if not damaged or not self._peers or now - self._asked_at < ASK_SECONDS:
+        if not damaged or now - self._asked_at < ASK_SECONDS:
+            return
+        peers = list(bits(self._peers | self.guests))
+        if not peers:
             return
         self._asked_at = now
         self._turn += 1
@@ -49,7 +63,7 @@ class Descriptors:
             if entry is None or entry.descriptor != place or not entry.coded:
                 continue  # nobody needs it, or it is somewhere else by now
             damaged[position] = place  # behind the others: maybe nobody has it
-            self._tell(self._peers[self._turn % len(self._peers)], DescriptorRequest(position))
+            self._tell(peers[self._turn % len(peers)], DescriptorRequest(position))
             size += place.length
             if size >= ASKED_BYTES_MAX:
                 return

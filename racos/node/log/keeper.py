@@ -21,6 +21,7 @@ from racos.node.log.catalog import Catalog
 from racos.node.log.checkpoint import Checkpoint, read_applied, write_configs
 from racos.node.log.cleaner import Cleaner, SpaceStatistics
 from racos.node.log.descriptors import Descriptors
+from racos.node.log.known_damage import KnownDamage
 from racos.node.log.records import values_per_fragment
 from racos.node.log.retention import Retention
 from racos.node.log.writer import LogWriter
@@ -47,7 +48,6 @@ class Keeper:
         "_applied",
         "_asked",
         "_changes",
-        "_descriptors",
         "_forgets",
         "_log",
         "_replayed",
@@ -57,6 +57,7 @@ class Keeper:
         "catalog",
         "cleaner",
         "configs",
+        "descriptors",
         "is_cramped",
         "receiver",
         "retention",
@@ -88,7 +89,7 @@ class Keeper:
         self._applied = read_applied(common.shelf).position  # below it the index has all applied
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
         self._forgets = kit.forgets
-        self._descriptors = Descriptors(common, catalog, writer)
+        self.descriptors = Descriptors(common, catalog, writer)
         self.configs = configs
         self.catalog = catalog
         self.retention = retention
@@ -171,9 +172,9 @@ class Keeper:
         elif isinstance(message, StateChunk):
             self.receiver.take(sender, message)
         elif isinstance(message, DescriptorRequest):
-            self._descriptors.serve(sender, message)
+            self.descriptors.serve(sender, message)
         elif isinstance(message, DescriptorReply):
-            self._descriptors.take(sender, message)
+            self.descriptors.take(sender, message)
         else:
             self.receiver.behind(sender, message, frontier)
 
@@ -215,7 +216,7 @@ class Keeper:
             self._shelf.commit(self._log.last_sequence)
         self.scrubber.tick(now)
         if not self.is_cramped:
-            self._descriptors.tick(now)
+            self.descriptors.tick(now)
         idle = self._forgets and not (self.sender.active or self.receiver.active)
         if idle and self._log.queued_bytes < CLEANING_QUEUE_BYTES_MAX:
             self.cleaner.tick(now, may_copy=not self.is_cramped)
@@ -261,9 +262,12 @@ class Background:
     told what was applied (racos.core.noting).
     """
 
-    __slots__ = ("_applier", "_checkpoint", "_keeper", "due_at")
+    __slots__ = ("_applier", "_checkpoint", "_damage", "_keeper", "due_at")
 
-    def __init__(self, applier: Applier, checkpoint: Checkpoint, keeper: Keeper) -> None:
+    def __init__(
+        self, applier: Applier, checkpoint: Checkpoint, keeper: Keeper, damage: KnownDamage | None
+    ) -> None:
+        self._damage = damage
         self._applier = applier
         self._checkpoint = checkpoint
         self._keeper = keeper
@@ -289,3 +293,5 @@ class Background:
         if applier.stuck:
             self._keeper.stuck(most_advanced(), applied)
         self._keeper.tick(now, applied, is_closed=is_closed)
+        if self._damage is not None and is_closed and not self._keeper.is_cramped:
+            self._damage.tick(now)

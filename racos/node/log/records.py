@@ -174,7 +174,7 @@ class LogReader:
         self._report = report
         self._reported: set[int] = set()  # positions whose descriptor was reported
         self.damaged: dict[int, Place] = {}  # by position; see racos.node.log.descriptors
-        # What a start would stumble over; see racos.node.log.cleaner.
+        # What a start would stumble over; see racos.node.log.known_damage and .cleaner.
         self.bad_segment = 0  # the last one in which anything is known to be damaged
         self.bad_headers: set[int] = set()  # segments
         self._short = False  # a shortage was reported, and no fragment was read since

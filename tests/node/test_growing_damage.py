@@ -1,0 +1,39 @@
+"""Disks that are damaged or lost while the number of voters changes."""
+
+import pytest
+
+from racos.core.messages import Ask
+from racos.mvcc.command import Put
+from racos.node.integrity.scrubber import Scrubbing
+from racos.storage.segment import segment_name
+from tests.node.growing import Growing
+from tests.node.test_growing import agreed
+
+LARGE = bytes(range(250)) * 12
+
+
+@pytest.mark.parametrize("position", [0, 5])
+def test_one_that_has_nothing_is_asked_for_history(position):
+    """A member that is stuck asks all that it is connected to, whatever they may know."""
+    cluster = Growing(3)
+    cluster.do(1, Put(b"a", LARGE))
+    new = cluster.add(1, wants_vote=False)
+    cluster.driver(1).tell(cluster.members[1].peer(new), Ask(position))
+    assert cluster.run(5.0, lambda: cluster.driver(new).store.revision == 2)
+    assert cluster.value(new, b"a") == LARGE
+
+
+def test_the_last_voter_gets_a_damaged_descriptor_from_the_one_that_leaves():
+    cluster = Growing(2)
+    cluster.do(1, Put(b"a", LARGE))
+    cluster.run(1.0)
+    driver, disk = cluster.driver(1), cluster.members[1].disk
+    driver.keeper.scrubber.limits = Scrubbing(0)
+    place = driver.catalog.descriptor_place(driver.catalog.held_places()[0][0])
+    cluster.remove(2, through=1)
+    assert cluster.run(2.0, lambda: driver.succession.is_closing)
+    content = bytearray(disk.content(segment_name(place.segment)))
+    content[place.offset + 5] ^= 8
+    disk.overwrite(segment_name(place.segment), bytes(content))
+    assert cluster.run(9.0, agreed(cluster, 1)), cluster.describe()
+    assert cluster.value(1, b"a") == LARGE
