@@ -55,6 +55,7 @@ class Faults:
         self._stopped = False
         self.replacing = Replacing(events, machines, restart, trace)
         self._turn = 0  # of whom to send away next
+        self.may_harm: Callable[[Machine], bool] = lambda _machine: True  # its disk, now
         self._sources = {
             fault: random.Random(f"fault {fault} {options.seed}") for fault in options.faults
         }
@@ -70,6 +71,8 @@ class Faults:
         """
         if not self.options.on("rot") or not self.options.faults_max:
             return []
+        if self.options.grows:  # where f changes, the world says: see `may_harm`
+            return list(range(self.options.nodes))
         source = self._sources["rot"]
         return source.sample(range(self.options.nodes), source.randint(1, self.options.faults_max))
 
@@ -211,8 +214,8 @@ class Faults:
         self._spoil(source, Machine.decay)
 
     def _spoil(self, source: random.Random, how: Callable[[Machine, random.Random], str]) -> None:
-        if self.rotting:
-            machine = self._machines[source.choice(self.rotting)]
+        if lanes := [lane for lane in self.rotting if self.may_harm(self._machines[lane])]:
+            machine = self._machines[source.choice(lanes)]
             for what in filter(None, [how(machine, source) for _ in range(_FLIPS)]):
                 self._trace(what)
 
@@ -251,7 +254,7 @@ class Faults:
         if machine.is_leaving or (machine.is_lost and source.random() < _LEFT_ALONE):
             return
         lost = sum(each.is_lost for each in self._machines if each is not machine)
-        if self.options.loses_disks and lost < self.options.faults_max:
+        if self.options.loses_disks and lost < self.options.faults_max and self.may_harm(machine):
             self._trace(f"n{machine.lane} is to lose its disk: {how}")
             machine.kill(power=source.random() < 0.5, why=how)
             machine.harm = how

@@ -5,6 +5,9 @@ leave it again, while everything else may fail. Each machine numbers its peers b
 members that it knows, as processes do, and goes from one generation of the agreement to the next
 when it has come as far (racos.core.generations).
 
+Where disks rot or are lost, that is on one member at a time. There are three votes at least then,
+and nobody leaves unless the others can do without that disk as well.
+
 Verified as in other worlds: what is said, voted and decided, in each generation by itself; that the
 order of commands explains every answer; watches; equal states; progress after the heal.
 
@@ -50,6 +53,7 @@ from racos.storage.log import Log
 from racos.storage.vow import VowFile, Written, write_vow
 
 FOUNDERS = (1, 1, 3, 2, 4)  # drawn by each seed
+STURDY_FOUNDERS = (3, 3, 4, 5)  # where disks are harmed
 CHANGE_SECONDS = 0.5  # mean time between two wishes to change the members
 ANSWER_SECONDS = 1.0  # after which somebody else is asked
 STABLE_SECONDS = 40.0  # after the heal, until nothing is under way
@@ -71,14 +75,27 @@ class GrowingMachine(Machine):
             write_vow(self.disk, Written(self.lane + 1, fresh=False, kept=True, upto=-1))
 
     def start(self, steps_left: int | None = None) -> None:
-        if not self.is_away:
+        if self.is_away:
+            return
+        super().start(steps_left)
+        if self.has_refused:  # all members are needed in the end: as `racos recover` does
+            self.has_refused = False
+            self._lose_disk(aside=True)
             super().start(steps_left)
+
+    def _lose_disk(self, *, aside: bool) -> None:
+        super()._lose_disk(aside=aside)
+        self.rotten.clear()
+
+    @property
+    def is_harmed(self) -> bool:
+        return bool(self.rotten) or self.is_lost
 
     def join(self, member_id: int, told: GrowingMachine) -> None:
         """It is a new member now, on an empty disk, and knows what another one does."""
         self.member_id, self.known, self.generation = member_id, told.known, told.generation
         self._lose_disk(aside=True)
-        self._is_silent = False  # it had nothing to lose
+        self._is_silent, self.harm = False, ""  # it had nothing to lose
         self.is_away = False
 
     def peer(self, member_id: int) -> int | None:
@@ -166,7 +183,9 @@ class GrowingWorld(World):
 
     def __init__(self, options: Options, *arguments: Any) -> None:
         self._wishes = random.Random(f"growing {options.seed}")
-        self._founders = min(self._wishes.choice(FOUNDERS), options.nodes)
+        self._harms = any(map(options.on, ("rot", "wipe", "damage")))
+        founders = self._wishes.choice(STURDY_FOUNDERS if self._harms else FOUNDERS)
+        self._founders = min(founders, options.nodes)
         super().__init__(options, *arguments)
         self.agreement = cast("Agreement", Generational(self))
         self.durability = cast("Any", Unchecked())
@@ -182,6 +201,7 @@ class GrowingWorld(World):
         self._next_id = 100
         self._is_calm = False
         self._asked: tuple[GrowingMachine | None, Command] | None = None
+        self.faults.may_harm = self._may_harm
         self.events.after(CHANGE_SECONDS, self._wish)
 
     def _make_machine(self, lane: int, folder: Path | None) -> Machine:
@@ -263,6 +283,8 @@ class GrowingWorld(World):
 
     def _may_leave(self, id_: int) -> bool:
         """As the API asks: enough others answer."""
+        if not self._can_spare(id_):
+            return False
         for machine in self.machines:
             driver = machine.driver
             if driver is not None and _speaks(driver) and machine.member_id != id_:
@@ -321,6 +343,30 @@ class GrowingWorld(World):
         elif is_made or isinstance(error, MemberError):
             self._asked = None
             self.changes["members removed"] += is_made
+
+    # -- disks that rot or are lost ----------------------------------------------------------------
+
+    def _may_harm(self, machine: Machine) -> bool:
+        """Whether it is a member, and no other one is harmed."""
+        ids = [each.id for each in self.newest().everyone if each is not None]
+        others = [each for each in self.machines if each.member_id in ids and each is not machine]
+        return machine.member_id in ids and not any(each.is_harmed for each in others)
+
+    def _are_whole(self) -> bool:
+        """Whether all who have a vote hold what they should, but for one whose disk is harmed."""
+        voters = [each and self.machine_of(each.id) for each in self.newest().positions]
+        return all(each and (each.is_harmed or _is_whole(each.driver)) for each in voters)
+
+    def _can_spare(self, id_: int) -> bool:
+        """Whether the others can do without one more disk once that member has left."""
+        if not self._harms:
+            return True
+        newest = self.newest()
+        staying = [each for each in newest.positions if each and each.id not in newest.leaving]
+        if len(newest.positions) < 5 or len([each for each in staying if each.id != id_]) < 3:
+            return False
+        # It stays until the others have what it holds, or they have all that they should.
+        return None in newest.positions or bool(newest.recoding) or self._are_whole()
 
     # -- the heal ----------------------------------------------------------------------------------
 
@@ -538,6 +584,12 @@ def _unchecked(order: object, values: object) -> None:
 
 def _speaks(driver: Driver) -> bool:
     return driver.votes and (driver.silence is None or driver.silence.progress is None)
+
+
+def _is_whole(driver: Driver | None) -> bool:
+    if driver is None or not _speaks(driver):
+        return False
+    return driver.catalog.loaded and not driver.healer.holdings.missing
 
 
 def _is_done(driver: Driver | None) -> bool:

@@ -246,6 +246,7 @@ class Machine:
         self.shelf.close()
         self.shelf = self._empty_shelf()
         self._is_damaged, self._is_silent, self._has_aside = False, True, aside
+        self._proven = (0, 0)
         self._observer.lost(self.lane)
 
     def _boot_undamaged(self) -> Driver:

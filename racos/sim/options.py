@@ -383,7 +383,7 @@ def _growing(options: Options) -> Options:
     """In some worlds the number of members changes; what counts on one number is left out there."""
     if random.Random(f"growing {options.seed}").random() >= _GROWING or _is_long(options.seed):
         return options
-    others = ("adversary", "rot", "wipe", "damage", "replace", "full", "away")
+    others = ("adversary", "replace", "away")
     return replace(
         options,
         nodes=5,

@@ -33,3 +33,15 @@ def test_members_come_and_go_and_every_promise_holds() -> None:
         counts.update(outcome.counts)
     assert counts["members added"] > 3
     assert counts["generations"] > 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "seed", "seen"),
+    [("rot", 1, "fragments dropped by a scrub"), ("wipe", 2, "disks rebuilt")],
+)
+def test_a_disk_goes_bad_meanwhile(fault, seed, seen):
+    outcome = run_one(replace(world(seed, fault), large=0.6, scrub_pause=0.2, fault_every=0.1))
+    assert not isinstance(outcome, Failure), outcome.report()
+    assert outcome.counts[seen]
+    assert outcome.counts["generations"]
