@@ -267,6 +267,8 @@ class GrowingWorld(World):
             return
         free = [each for each in self.machines if each.is_away and each.driver is None]
         members = self.newest()
+        if self._harms and members.leaving:
+            return  # a free place, a new member without memory and a lost disk would be three
         voters = [each.id for each in members.positions if each is not None]
         if free and self._wishes.random() < 0.6:
             machine = self._wishes.choice(free)
