@@ -602,7 +602,10 @@ class Node:
         self._quiet_ticks += 1
         self._set_timer(rests=self._quiet_ticks > QUIET_TICKS and self.driver.rests)
         now = self._loop.time()
-        self._watch_room(now)
+        try:
+            self._watch_room(now)
+        except OSError as error:  # writes to open files may still succeed, and be lost
+            self._fail(error)
         self._alarm_keeper.tick(now)
         self._tell_name(now)
         self._keep_client_urls()

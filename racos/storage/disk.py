@@ -87,6 +87,12 @@ class Disk(Protocol):
     def random_bytes(self, count: int) -> bytes: ...
 
 
+def is_shortage(error: Exception) -> bool:
+    """Whether something has failed for want of file descriptors or memory, which says nothing about
+    the disk."""
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
 class OsDisk:
     """A real directory, made (mode 0700) if it is missing."""
 

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+import errno
+import os
+from contextlib import nullcontext
+
+import pytest
+
 from racos.node.disk.free_space import MIB, Room, Sizes
 from racos.storage.ballast import Ballast
 from racos.storage.disk import DiskSpace
@@ -128,17 +134,20 @@ def test_a_flush_gets_ballast_if_that_is_enough_for_it() -> None:
     assert 0 < site.ballast.held_bytes < SIZES.ballast
 
 
-def test_a_disk_that_cannot_be_asked_takes_nothing() -> None:
+@pytest.mark.parametrize("code", [errno.EIO, errno.ENOENT, errno.ENOMEM])
+def test_a_disk_that_cannot_be_asked_is_not_a_full_one(code) -> None:
+    """That would stop the writes of all members, and outlive this one."""
+
     def failing() -> DiskSpace:
-        raise OSError(5, "Input/output error")
+        raise OSError(code, os.strerror(code))
 
     disk = MemDisk()
     room = Room(lambda: disk.space(), Ballast(disk, 0), lambda: 0)  # noqa: PLW0108 (asked anew)
-    assert not room.statistics().is_short
     disk.space = failing  # type: ignore[method-assign]
-    assert room.tick(1.0)
-    assert room.statistics().is_short
-    assert room.free_bytes == 0
+    with nullcontext() if code == errno.ENOMEM else pytest.raises(OSError, match=str(code)):
+        room.tick(1.0)
+    assert not room.is_short
+    assert not room.is_cramped
 
 
 def test_a_start_on_a_full_disk() -> None:

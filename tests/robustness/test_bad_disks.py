@@ -4,6 +4,7 @@ with a good disk it is back. (A disk that is full: `test_full_disk`.)"""
 from __future__ import annotations
 
 import asyncio
+import shutil
 import time
 
 import pytest
@@ -37,6 +38,26 @@ async def test_a_disk_that_breaks_ends_its_node_and_nobody_else() -> None:
         await assert_sound(cluster, load.operations)
         print(f"broken after {SYNCS} syncs: {lines[0]}; longest gap {gap:.0f} ms")
         assert_time(gap, GAP_MS_MAX, "longest gap, ms")
+
+
+@pytest.mark.parametrize("how", ["removed", "moved"])
+async def test_so_does_a_directory_that_is_taken_away(three: LocalCluster, how: str) -> None:
+    """Its files stay open, so writes to them go on succeeding. It is no full disk, which would stop
+    the writes of all members."""
+    data = three.data_path(VICTIM)
+    async with Load(endpoints(three), mix=BULKY) as load:
+        await load.more_puts(10, three.names, PATIENCE)
+        if how == "removed":
+            shutil.rmtree(data)
+        else:
+            data.rename(data.with_name("elsewhere"))
+        (line,) = await until_it_ends(three, load)
+        assert line.startswith(f"racos: {VICTIM}: stopped: ")
+        assert "No such file" in line
+        assert "disk.short" not in three.log_path(VICTIM).read_text()
+        await restart(three, [VICTIM])
+        await load.more_puts(10, three.names, PATIENCE)
+    await assert_sound(three, load.operations)
 
 
 async def until_it_ends(cluster: LocalCluster, load: Load) -> list[str]:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from racos.storage.ballast import Ballast
-from racos.storage.disk import DiskSpace
+from racos.storage.disk import DiskSpace, is_shortage
 
 MIB = 1 << 20
 LOOK_SECONDS = 1.0  # between two looks at the disk, or sooner if much is written
@@ -90,7 +90,8 @@ class Room:
         return "short" if self.is_short else "well"
 
     def tick(self, now: float) -> bool:
-        """Look at the disk if it is time; whether it has become short, or ceased to be."""
+        """Look at the disk if it is time; whether it has become short, or ceased to be. OSError if
+        it fails, or the directory is gone."""
         written = self._written()
         if (
             now - self._looked_at < LOOK_SECONDS
@@ -107,8 +108,10 @@ class Room:
     def _look(self) -> None:
         try:
             self._ask()
-        except OSError:  # a disk that cannot even be asked takes nothing; the log will say why
-            self.free_bytes, self.is_short = 0, True
+        except OSError as error:
+            # Not taken for a full disk: that would stop all members, and outlive this one.
+            if not is_shortage(error):
+                raise
 
     def _ask(self) -> None:
         ballast, sizes = self._ballast, self.sizes

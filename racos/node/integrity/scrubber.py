@@ -27,6 +27,7 @@ from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.requests import batch_codec
+from racos.storage.disk import is_shortage
 from racos.storage.log import Place, Scan
 from racos.storage.record import SEGMENT_HEADER_BYTES, body_crc
 from racos.storage.scan import Stored
@@ -146,7 +147,7 @@ class Scrubber:
                 try:
                     yield from self._until_removed(number)
                 except OSError as error:  # the file, or a sector of it, is gone
-                    is_damage = not records.is_shortage(error)
+                    is_damage = not is_shortage(error)
                     self._damaged += is_damage
                     event = "scrub.damaged" if is_damage else "scrub.skipped"
                     why = f"cannot be read: {error.strerror or error}"
@@ -167,7 +168,7 @@ class Scrubber:
                     self._name(scan, 0, "the segment's header is damaged")
                 yield from self._records(scan)
             except OSError as error:
-                if records.is_shortage(error):
+                if is_shortage(error):
                     raise
                 if scan.offset == SEGMENT_HEADER_BYTES:  # the bad sector may be the header's
                     self._catalog.reading.bad_headers.add(number)
@@ -281,7 +282,7 @@ class Scrubber:
         try:
             check_fragment((yield from self._fetching.blob(scan, place)), expected)
         except (BadFragment, OSError) as problem:
-            return None if records.is_shortage(problem) else problem  # the next pass will tell
+            return None if is_shortage(problem) else problem  # the next pass will tell
         return None
 
     def _name(self, scan: Scan, offset: int, what: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Callable
 from enum import IntEnum
 from functools import lru_cache
@@ -23,6 +22,7 @@ from racos.core.messages import (
 )
 from racos.core.quorum import bits
 from racos.pb import log_pb2 as pb
+from racos.storage.disk import is_shortage
 from racos.storage.log import Log, LogError, Place
 from racos.varint import varint
 
@@ -157,11 +157,6 @@ class Unreadable(Exception):
 
 class NotNow(Exception):
     """The machine lacks what it takes to read a fragment, which says nothing about the fragment."""
-
-
-def is_shortage(error: Exception) -> bool:
-    """Whether a read has failed for want of file descriptors or memory."""
-    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
 class LogReader:

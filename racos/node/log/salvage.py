@@ -15,10 +15,11 @@ from racos.core.messages import Payload, PayRecord
 from racos.erasure.verify import BadFragment, check_fragment
 from racos.mvcc.command import CodedValue
 from racos.node.disk.reader import Fetching
-from racos.node.log import entries, records
+from racos.node.log import entries
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.writer import LogWriter
 from racos.node.requests.batch_codec import coded_values
+from racos.storage.disk import is_shortage
 from racos.storage.log import Place, Scan
 
 _ENTRY_BYTES = 200  # what looking at an entry of the index costs, as bytes of an allowance
@@ -89,7 +90,7 @@ class Salvage:
                 check_fragment(part, value.fragment_digests[index])
             except (BadFragment, OSError) as problem:
                 now = self._catalog.settled(position)
-                if now and now.fragments.get(index) == places and not records.is_shortage(problem):
+                if now and now.fragments.get(index) == places and not is_shortage(problem):
                     what = f"segment={scan.number} slot={position} fragment={index}"
                     self._report(f"log.damaged {what}: {problem}")
                     self._catalog.drop_fragment(position, index, value.index)
