@@ -4,12 +4,15 @@ with a good disk it is back. (A disk that is full: `test_full_disk`.)"""
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 import time
 
 import pytest
 
 from cluster.supervisor import LocalCluster
+from racos.node.disk.free_space import LOOK_SECONDS
+from tests.robustness.damage import FIRST, LOG
 from tests.robustness.disks import Fault
 from tests.robustness.faults import FaultyCluster, restart, wait_gone
 from tests.robustness.load import GAP_MS_MAX, PATIENCE, Load, Mix
@@ -40,24 +43,33 @@ async def test_a_disk_that_breaks_ends_its_node_and_nobody_else() -> None:
         assert_time(gap, GAP_MS_MAX, "longest gap, ms")
 
 
-@pytest.mark.parametrize("how", ["removed", "moved"])
-async def test_so_does_a_directory_that_is_taken_away(three: LocalCluster, how: str) -> None:
+async def test_so_does_a_directory_that_is_taken_away(three: LocalCluster) -> None:
     """Its files stay open, so writes to them go on succeeding. It is no full disk, which would stop
     the writes of all members."""
-    data = three.data_path(VICTIM)
     async with Load(endpoints(three), mix=BULKY) as load:
         await load.more_puts(10, three.names, PATIENCE)
-        if how == "removed":
-            shutil.rmtree(data)
-        else:
-            data.rename(data.with_name("elsewhere"))
+        shutil.rmtree(three.data_path(VICTIM))
         (line,) = await until_it_ends(three, load)
         assert line.startswith(f"racos: {VICTIM}: stopped: ")
-        assert "No such file" in line
         assert "disk.short" not in three.log_path(VICTIM).read_text()
         await restart(three, [VICTIM])
         await load.more_puts(10, three.names, PATIENCE)
     await assert_sound(three, load.operations)
+
+
+@pytest.mark.parametrize("how", ["was removed, or moved away", "was replaced by another file"])
+async def test_nobody_goes_on_with_a_log_that_no_start_would_find(how: str) -> None:
+    with LocalCluster(1) as cluster:
+        async with Load(endpoints(cluster), mix=BULKY) as load:
+            await load.more_puts(10, cluster.names, PATIENCE)
+        await asyncio.sleep(1.1 * LOOK_SECONDS)
+        path = cluster.data_path("n1") / LOG / FIRST
+        if "replaced" in how:
+            os.replace(shutil.copy(path, cluster.directory), path)
+        else:
+            path.unlink()
+        await asyncio.to_thread(wait_gone, cluster, cluster.names)
+        assert cluster.last_log_line("n1").endswith(f"{path} {how}")
 
 
 async def until_it_ends(cluster: LocalCluster, load: Load) -> list[str]:

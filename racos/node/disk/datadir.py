@@ -8,9 +8,11 @@ takes others: a cluster of which no member may fail, and the queue engine, refus
 
 from __future__ import annotations
 
+import errno
 import logging
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -20,10 +22,11 @@ from racos.node.disk.free_space import Room, Sizes
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
-from racos.storage.disk import Disk, OsDisk
+from racos.storage.disk import Disk, DiskSpace, OsDisk
 from racos.storage.index import DAMAGED, Index
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
+from racos.storage.segment import segment_name
 from racos.storage.staging import INDEX_FOLDER, INDEX_FOLDERS, IndexPlace
 from racos.storage.vow import VowFile, open_vow
 
@@ -42,6 +45,7 @@ class DataDir:
     log: Log
     vow: VowFile
     room: Room
+    _written: tuple[int, int, int]  # the segment that was last seen to be written: device, inode
     owes_leases = False  # an earlier life may have granted read leases
 
     def __init__(
@@ -83,11 +87,27 @@ class DataDir:
         segment = min(self._segment_bytes, sizes.segment)
         self.log = Log.open(disk, **self._ids, segment_bytes=segment, ballast=ballast)
         self._log = self.log
-        self.room = Room(disk.space, ballast, lambda: self.log.written_bytes)
+        self._written = (0, 0, 0)
+        self.room = Room(partial(self._space, disk), ballast, lambda: self.log.written_bytes)
         self.place.memtable_bytes = sizes.memtable
         self.index = self.place.open()
         self.index.may_flush = self.room.may_flush
         return self.index
+
+    def _space(self, disk: Disk) -> DiskSpace:
+        """OSError if the next start would not find the file that the log is written to: writes to
+        it go on succeeding, and would be acknowledged."""
+        number = self.log.durable_segment
+        if self.log.durable_sequence:
+            path = self._path / LOG_FOLDER / segment_name(number)
+            try:
+                found = path.stat()
+            except FileNotFoundError:
+                raise OSError(errno.ENOENT, f"{path} was removed, or moved away") from None
+            before, self._written = self._written, (number, found.st_dev, found.st_ino)
+            if before[0] == number and before != self._written:
+                raise OSError(errno.ESTALE, f"{path} was replaced by another file")
+        return disk.space()
 
     @property
     def is_blank(self) -> bool:
