@@ -17,6 +17,8 @@ from racos.core.messages import Skip
 # a replica without memory goes by (racos.core.vow). Whoever is that far behind is waited for by
 # nobody (peers.BEHIND_WINDOWS).
 REACH_WINDOWS = 4
+_LEAD_BLOCKS = 5  # at most; with the block itself three windows
+_LEAD_DECAY = 16  # that part of a block goes with each reservation that was durable in time
 
 
 class Lane:
@@ -81,6 +83,7 @@ class OwnLane:
         "ample",
         "index",
         "last",
+        "lead",
         "next",
         "reserve_block",
         "reserved",
@@ -95,22 +98,35 @@ class OwnLane:
         self.last = reserved  # previous end of the chain: last proposed round, or where it begins
         self.next = reserved + 1  # lowest round neither used nor skipped
         self.reserved_durable = reserved
+        # Rounds reserved beyond the block, while the others use them faster than syncs end here:
+        # they would wait for a lane that may not pass over them. A restart has to void them all.
+        self.lead = 0
         self._reserve(reserved)
 
     def _reserve(self, round_: int) -> None:
         self.reserved = round_  # written down, maybe not durable yet
-        self.ample = round_ - self.reserve_block // 2  # up to there nothing need be reserved
+        # Up to there nothing need be reserved.
+        self.ample = round_ - self.reserve_block // 2 - self.lead
 
     def wanted_reservation(self, highest: int, limit: int) -> int | None:
         """The round up to which a new reservation should be written down now, if it is time; never
         above `limit`.
         """
         target = max(self.next, highest)
-        upto = min(target + self.reserve_block, limit)
-        if self.reserved >= min(target + self.reserve_block // 2, upto):
+        if self.reserved >= min(target + self.reserve_block // 2 + self.lead, limit):
             return None
+        self._follow_disk()
+        upto = min(target + self.reserve_block + self.lead, limit)
         self._reserve(upto)
         return upto
+
+    def _follow_disk(self) -> None:
+        """The next reservation is due; the last one should be durable by now."""
+        waiting = self.reserved - self.reserved_durable
+        if waiting and self.reserved_durable > self.void_upto:  # else it is only catching up
+            self.lead = min(max(self.lead, 2 * waiting), _LEAD_BLOCKS * self.reserve_block)
+        else:
+            self.lead = max(0, self.lead - max(1, self.reserve_block // _LEAD_DECAY))
 
     def begin_above(self, round_: int) -> None:
         """Rounds up to here belong to an earlier life, of which nothing is known."""

@@ -55,7 +55,9 @@ class Peers:
         "_slow_until",
         "blames",
         "frontiers",
+        "late",
         "me",
+        "slower",
         "suspect_after",
         "total",
         "trips",
@@ -90,6 +92,8 @@ class Peers:
         self._behind = 0  # bit set of those further below this replica's frontier than that
         self._returning = 0  # bit set of those that were away, and have not caught up since
         self._laps: dict[int, _Lap] = {}  # of each of them
+        self.late = 0  # bit set of those that are heard, but say nothing of their open rounds
+        self.slower = 0  # bit set of those with much slower disks; counts from the next tick on
         self._silent = 0  # bit set of those that say themselves that they have no memory
         self.wholes = [0] * total  # likewise (Beat.whole), as last said since this one started
 
@@ -218,6 +222,12 @@ class Peers:
         self.blames, self._absent_at = True, None
         self._penalty[peer] = min(2 * self._penalty[peer], PENALTY_SECONDS_MAX)
 
+    def note_late(self, peer: int, *, is_late: bool) -> None:
+        """It has neither used nor passed over a round that all waited for, as when its disk does
+        not take its reservation; or it has spoken of the open rounds again."""
+        self.late = self.late & ~(1 << peer) | is_late << peer
+        self._absent_at = None
+
     def all_in_time(self) -> None:
         """Everyone's promise came in time."""
         self._penalty = [max(each / 2, PENALTY_SECONDS_MIN) for each in self._penalty]
@@ -236,14 +246,14 @@ class Peers:
         return mask
 
     def idle(self, now: float) -> int:
-        """Bit set of replicas that propose nothing for now: suspected, or too far behind to say
-        anything about the present rounds. Their lanes need not hold anybody up."""
-        return self.suspected(now) | self._behind | self._returning
+        """Bit set of replicas that propose nothing for now: suspected, late, or too far behind to
+        say anything about the present rounds. Their lanes need not hold anybody up."""
+        return self.suspected(now) | self._behind | self._returning | self.late
 
     def absent(self, now: float) -> int:
         """Bit set of replicas not worth waiting for: suspected, behind, or slow lately."""
         if now != self._absent_at:
-            mask = self.idle(now)
+            mask = self.idle(now) | self.slower
             for peer in range(self.total):
                 if self._slow_until[peer] > now:
                     mask |= 1 << peer

@@ -231,6 +231,8 @@ class Replica:
                 self.highest_round = upto
                 self.stirred = True
             window = self.window
+            if self.peers.late:
+                self._spoke_of(lane, upto)
             window.link(lane, previous, upto)
             first_open = window.slots.get(window.frontier)
             if first_open is None or first_open.decided is not None:
@@ -482,10 +484,17 @@ class Replica:
                 self.outbox.send(sender, Decide(message.lane, round_, round_, value))
         return slots
 
+    def _spoke_of(self, lane: int, round_: int) -> None:
+        """Its owner has used that round, or passed over it."""
+        if round_ >= self.window.round - 1:
+            self.peers.note_late(lane, is_late=False)
+
     def _handle_pay(self, sender: int, pay: Pay) -> None:
         window, round_ = self.window, pay.round
         if round_ > self.highest_round:
             self.highest_round = round_
+        if self.peers.late:
+            self._spoke_of(pay.lane, round_)
         if pay.previous < round_ - 1:
             window.link(pay.lane, pay.previous, round_ - 1)
         position = round_ * self.quorum.total + pay.lane

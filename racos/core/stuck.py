@@ -83,6 +83,18 @@ class Stuck:
         round_, lane = divmod(frontier, window.total)
         if blames and waited >= self._peers.patience(lane):
             self._nulls.say(lane, round_, min(highest_round, round_ + self._nulls.ahead))
+            if self._is_late(lane, now):
+                self._peers.note_late(lane, is_late=True)
+
+    def _is_late(self, lane: int, now: float) -> bool:
+        """Whether a batch waits for an owner that is heard, has said nothing of the frontier's
+        slot, and is no further itself. Each of its rounds would hold all up as long as this one."""
+        peers, window = self._peers, self._window
+        slot = window.slots.get(window.frontier)
+        if slot is not None and (slot.payload or slot.phases[0].ones):
+            return False
+        is_heard = lane != peers.me and not peers.suspected(now) >> lane & 1
+        return is_heard and peers.frontiers[lane] <= window.frontier < window.highest_one
 
     def _is_arriving(self, now: float) -> bool:
         """Whether what is missing may be on its way, in or behind a long message."""

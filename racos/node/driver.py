@@ -43,6 +43,8 @@ from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
 from racos.node.assembly import Calls, assemble
+from racos.node.disk import sync_times
+from racos.node.disk.stall import Stall
 from racos.node.engines import KITS, Kit
 from racos.node.fragments.copies import Copies
 from racos.node.fragments.rebuild import rebuild_open
@@ -113,6 +115,8 @@ class Driver:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
         self.member_id = options.member_id
         self._flusher = world.flusher
+        self._sync_seconds = world.sync_seconds
+        self.stall = Stall(world.report, options.limits.request_seconds)
         self._clock = world.clock
         self._lease_clock = world.lease_clock or world.clock
         self._report = world.report
@@ -301,7 +305,7 @@ class Driver:
             self._propose(now)
         effects = self.replica.take_effects()
         self._frontier = self.replica.window.frontier
-        if effects.sends:  # first, as others wait for it
+        if effects.sends and not self.stall.is_on:  # first, as others wait for it
             self._outbound.send(effects.sends, self.connected, self._frontier, now)
         if effects.records:
             self._append(effects, now)
@@ -405,6 +409,8 @@ class Driver:
         """A log commit is durable: the promises that rest on it may be said."""
         durable = self.log.done(commit)
         self.flushing = False
+        if self.stall.is_on:
+            self.stall.end(self._clock())
         if self.keeper.retention.reserving:
             self.keeper.durable(durable)
         if self.healer.syncing or self.healer.holdings.records:
@@ -708,6 +714,8 @@ class Driver:
         time brings, is early enough: an idle node mostly hears signs of life."""
         if self._amid >> sender & 1:
             self._on_long(sender, messages)
+        if self.stall.is_on:  # but for what is said once
+            messages = [each for each in messages if isinstance(each, wire.Hello)]
         is_worth_it = False
         for message in messages:
             if isinstance(message, wire.OFTEN):
@@ -780,6 +788,8 @@ class Driver:
 
     def _tick(self, now: float) -> None:
         self._ticked_at = now
+        if self.flushing:
+            self.stall.look(now, self.log.durable_sequence, self.log.queued_bytes)
         if self.replica.leases is not None:
             self._look_at_leases(self.replica.leases)
         self.replica.tick(now)
@@ -813,6 +823,22 @@ class Driver:
         if now - self._swept_at >= SWEEP_SECONDS:
             self._swept_at = now
             self._sweep(now)
+            self._compare_disks(live)
+
+    def _compare_disks(self, live: int) -> None:
+        """Tell the others how long syncs take here, and know who is not to be waited for."""
+        if self._hello is None:
+            return
+        own = sync_times.to_say(self._sync_seconds(), self._hello.sync_micros)
+        if own != self._hello.sync_micros:
+            self._greet(self._hello._replace(sync_micros=own))
+        hellos, peers = self.hellos | {self.me: self._hello}, self.replica.peers
+        said = {lane: hello.sync_micros for lane, hello in hellos.items() if live >> lane & 1}
+        slower = sync_times.slower(said, self.quorum.answers, peers.trips.longest)
+        if (slower ^ peers.slower) >> self.me & 1:
+            event = "disk.slower" if slower >> self.me & 1 else "disk.waited_for"
+            self._report(f"{event} sync_ms={own / 1000:g}")
+        peers.slower = slower
 
     def _has_parts(self, now: float) -> bool:
         """Whether there is work of which each look does a part."""

@@ -228,6 +228,7 @@ class Node:
             report=log.warning,
             lease_clock=awake_or_not,
             can_spare=self._can_spare,
+            sync_seconds=self.flusher.least_seconds,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:

@@ -50,6 +50,7 @@ class World(NamedTuple):
     # For read leases: another one that goes on while the machine sleeps. None: `clock` does.
     lease_clock: Callable[[], float] | None = None
     can_spare: Callable[[int], bool] = lambda _bytes: True  # of quota and disk
+    sync_seconds: Callable[[], float] = lambda: 0.0  # the least that one has taken lately
 
 
 class Options(NamedTuple):

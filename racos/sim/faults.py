@@ -24,6 +24,7 @@ _RARE = {
     "damage": 2.0,
     "replace": 2.0,
     "narrow": 2.0,
+    "hang": 3.0,
     "away": 0.1,
 }  # times the usual interval
 _LEFT_ALONE = 0.9  # share of the losses that spare a node whose disk is lost
@@ -194,6 +195,9 @@ class Faults:
 
     def _disk_well(self, machine: Machine) -> None:
         machine.sync_factor = 1.0
+
+    def _hang(self, source: random.Random) -> None:
+        self._some(source).sync_hangs = source.uniform(0.2, 2 * self.options.request_seconds)
 
     def _sync_error(self, source: random.Random) -> None:
         self._some(source).sync_fails = True

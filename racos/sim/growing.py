@@ -384,7 +384,7 @@ class GrowingWorld(World):
             if self.events.now > end:
                 raise Violation("P-14", f"the members do not settle: {self._describe()}")
             for machine in self.machines:
-                machine.sync_fails, machine.sync_factor = False, 1.0
+                machine.sync_fails, machine.sync_factor, machine.sync_hangs = False, 1.0, 0.0
                 machine.clock.set_rate(1.0)
                 if machine.paused:
                     machine.resume()

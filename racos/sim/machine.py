@@ -140,6 +140,7 @@ class Machine:
         )
         self.sync_factor = 1.0  # of the usual time of a sync
         self.sync_fails = False  # the next one does
+        self.sync_hangs = 0.0  # the next one takes so many seconds more
         self.reports: list[str] = []
         # Positions of batches in which synced bits have flipped; None for the rest of the log.
         self.rotten: set[int | None] = set()
@@ -312,6 +313,7 @@ class Machine:
                 stage=self._empty_shelf,
                 applied=lambda first, last: self._observer.applied(self.lane, first, last),
                 report=self._report,
+                sync_seconds=lambda: self.options.sync * self.sync_factor / 2,
             ),
             options.of_node()._replace(member_id=self.member_id, is_new=self.is_new),
             Hello(f"n{self.lane}", ()),
@@ -568,7 +570,8 @@ class Machine:
         self._batch = batch
         usual = self.options.sync * (0.5 + 0.5 * self._source.expovariate(1.0))
         # Not `after`: a sync under way ends even if the process is stopped meanwhile.
-        self._events.after(usual * self.sync_factor, self._sync, self.life, batch)
+        hangs, self.sync_hangs = self.sync_hangs, 0.0
+        self._events.after(usual * self.sync_factor + hangs, self._sync, self.life, batch)
         return False
 
     def _sync(self, life: int, batch: GroupCommit) -> None:

@@ -32,6 +32,7 @@ FAULTS = (
     "power_all",  # all nodes lose power at one moment
     "storm",  # nodes are killed again before they caught up
     "slow_disk",  # one node's syncs take long
+    "hang",  # one sync takes up to some seconds, while its node goes on answering
     "sync_error",  # a sync fails: the node must die
     "pause",  # SIGSTOP for a while
     "rate",  # clocks run at half to double speed
@@ -62,6 +63,7 @@ _APART = (
     "away",
     "grow",
     "narrow",
+    "hang",
 )
 
 
@@ -213,7 +215,7 @@ def draw(seed: int) -> Options:
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _decaying(_signed(_swapping(options)))
+    return _hanging(_decaying(_signed(_swapping(options))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -426,6 +428,13 @@ def _decaying(options: Options) -> Options:
     if not options.on("rot") and options.large and source.random() < 0.1:
         more.append("io_error")  # not with rot: no drop is checked then
     return replace(options, faults=(*options.faults, *more))
+
+
+def _hanging(options: Options) -> Options:
+    """In a part of the worlds syncs hang."""
+    if random.Random(f"hang {options.seed}").random() >= 0.15:
+        return options
+    return replace(options, faults=(*options.faults, "hang"))
 
 
 def _narrowed(options: Options) -> Options:

@@ -64,6 +64,8 @@ class Settling:
         settled_after = self._events.now - begun
         self._await(self._unended, self._options.ttl + COVER_SECONDS + LATE_SECONDS)
         self._await(self._unhealed, _HEALED_SECONDS)
+        # A sync that began before the heal may have kept its node from hearing anything since.
+        self._await(self._unsettled, self._options.live_within)
         self._read_all()
         # A batch of a member that is gone may have come up meanwhile: it is applied by all, too.
         self._await(self._unsettled, _LAST_READ_SECONDS)
@@ -98,6 +100,7 @@ class Settling:
             if machine.driver is None:
                 yield f"n{machine.lane}, which is healthy, died"
         newest = max((driver.store.revision for driver in self._drivers()), default=0)
+        applied = max((driver.applier.position for driver in self._drivers()), default=0)
         for driver in self._drivers():
             replica, me = driver.replica, driver.me
             if driver._in_flight or driver.batcher.waiting or driver.batcher.ready:
@@ -106,6 +109,8 @@ class Settling:
                 yield f"n{me} waits at slot {replica.window.frontier}"
             if driver.store.revision != newest or driver.applier.waiting:
                 yield f"n{me} is behind"
+            elif driver.frontier < applied:
+                yield f"n{me} lacks batches that change no revision"
 
     def _unended(self) -> Iterator[str]:
         for driver in self._drivers():

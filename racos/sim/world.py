@@ -225,7 +225,7 @@ class World:
         self._core = core
         for lane in core:
             machine = self.machines[lane]
-            machine.sync_fails, machine.sync_factor = False, 1.0
+            machine.sync_fails, machine.sync_factor, machine.sync_hangs = False, 1.0, 0.0
             machine.drain()
             machine.disk.read_error = 0
             machine.clock.set_rate(1.0)

@@ -80,6 +80,19 @@ def test_the_next_block_is_reserved_when_half_is_used() -> None:
     assert own.wanted_reservation(5, 100) == 13
 
 
+def test_more_is_reserved_while_rounds_pass_faster_than_syncs_end() -> None:
+    own = OwnLane(0, reserve_block=8)
+    own.reserved_durable = own.wanted_reservation(-1, 1000)
+    ahead = []
+    for round_ in range(400):
+        if (upto := own.wanted_reservation(round_, 1000)) is not None:
+            ahead.append(upto - round_)
+        if round_ % 20 == 0 or round_ > 100:
+            own.reserved_durable = own.reserved
+        assert round_ < 20 or round_ <= own.reserved_durable
+    assert (ahead[0], max(ahead), ahead[-1]) == (8, 6 * 8, 8)
+
+
 def test_a_restarted_lane_begins_above_its_reservation() -> None:
     own = OwnLane(2, reserve_block=8, reserved=12)
     assert own.void_upto == 12

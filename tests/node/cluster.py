@@ -70,6 +70,7 @@ class Port:
         self.cluster = cluster
         self.lane = lane
         self.batch: GroupCommit | None = None
+        self.seconds = 0.0  # that a sync is said to take
 
     def send(self, lane: int, header: bytes, blobs: Sequence[Buffer] = ()) -> bool:
         if not self.cluster.reachable(self.lane, lane):
@@ -225,6 +226,7 @@ class Cluster:
                 vow=vow,
                 stage=MemoryShelf,
                 report=self.reports.append,
+                sync_seconds=lambda: port.seconds,
             ),
             self.options._replace(member_id=self.member_ids[lane]),
             Hello(f"n{lane}", (f"http://{lane}",)),

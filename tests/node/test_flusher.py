@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from pathlib import Path
 from typing import cast
 
@@ -22,13 +23,16 @@ from racos.storage.log import GroupCommit
 class Work:
     """A batch as far as the flusher knows one; remembers the thread that ran it."""
 
-    def __init__(self, size: int = 100, error: OSError | None = None) -> None:
+    def __init__(self, size: int = 100, error: OSError | None = None, seconds: float = 0.0) -> None:
+        self.seconds = seconds
         self.size = size
         self.error = error
         self.thread: threading.Thread | None = None
 
     def run(self) -> None:
         self.thread = threading.current_thread()
+        if self.seconds:
+            time.sleep(self.seconds)
         if self.error is not None:
             raise self.error
 
@@ -74,6 +78,37 @@ async def test_after_slow_syncs_the_other_thread_takes_over(
     assert not owner.start(second)
     assert await owner.end() is second
     assert second.thread is not threading.current_thread()
+    owner.flusher.close()
+
+
+async def test_none_is_tried_in_place_while_those_of_the_thread_are_slow(monkeypatch) -> None:
+    monkeypatch.setattr(module, "STILL_SLOW_SECONDS", -1.0)
+    owner = Owner()
+    owner.start(Work(IN_PLACE_BYTES_MAX + 1))
+    await owner.end()
+    assert owner.start(Work()), "a large one says nothing about the disk"
+    owner.flusher.has_other_work = lambda: True
+    owner.start(Work())
+    await owner.end()
+    owner.flusher.has_other_work = lambda: False
+    assert not owner.start(Work())
+    owner.flusher.close()
+
+
+async def test_a_disk_is_slow_once_many_small_syncs_in_a_row_are() -> None:
+    owner = Owner()
+
+    async def sync(size: int, seconds: float, count: int) -> bool:
+        for _ in range(count):
+            if not owner.start(Work(size, seconds=seconds)):
+                await owner.end()
+        return owner.flusher.least_seconds() >= 0.01
+
+    large = IN_PLACE_BYTES_MAX + 1
+    assert not await sync(large, 0.01, module.RECENT)
+    assert not await sync(100, 0.01, module.RECENT - 1)
+    assert await sync(100, 0.01, 1)
+    assert not await sync(large, 0.0, 3)
     owner.flusher.close()
 
 

@@ -352,10 +352,24 @@ class SlowFile(OsFile):
         return None if self._tells else self.read(offset, length)
 
 
+class LateDisk(BreakingDisk):
+    """Implements `racos.storage.disk.Disk`: a sync takes as many seconds more as a file says, which
+    the test may change at any time."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(OsDisk(directory), 0, 0)
+        self._said = directory.parent.with_suffix(".late")
+
+    def check(self, syncs: int = 0) -> None:
+        begun = time.monotonic()
+        while syncs and time.monotonic() - begun < float(self._said.read_text() or 0):
+            time.sleep(0.002)
+
+
 class Fault(NamedTuple):
     """What a node's disk is like, as one word of a command line."""
 
-    kind: str  # lossy, breaking, slow or slow-in-place
+    kind: str  # lossy, breaking, late, slow or slow-in-place
     number: int  # lossy: seed; breaking: after so many syncs; slow: milliseconds of a read
 
     @classmethod
@@ -371,6 +385,8 @@ class Fault(NamedTuple):
             return LossyDisk(directory, self.number)
         if self.kind == "breaking":
             return BreakingDisk(OsDisk(directory), self.number, errno.EIO)
+        if self.kind == "late":
+            return LateDisk(directory)
         if self.kind in ("slow", "slow-in-place"):
             return SlowDisk(directory, self.number, tells=self.kind == "slow")
         raise ValueError(f"no disk is called {self.kind}")

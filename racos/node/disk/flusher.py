@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from queue import SimpleQueue
 
@@ -21,6 +22,10 @@ from racos.storage.log import GroupCommit
 IN_PLACE_BYTES_MAX = 128 << 10
 IN_PLACE_SECONDS_MAX = 0.006  # smoothed time of a sync up to which the loop may wait for it
 TRY_AGAIN_SECONDS = 1.0  # after a slow sync, before one is done in place again
+# A sync in the thread that takes longer is slow for the disk's sake, not the GIL's. To try one in
+# place would keep the loop from passing over its rounds, and so all members waiting.
+STILL_SLOW_SECONDS = 0.015
+RECENT = 12  # syncs, that all have to be slow for the disk to count as that
 _SMOOTHING = 0.1
 
 
@@ -40,6 +45,7 @@ class LogFlusher:
         self.durations = Histogram(0.001, 14)  # noted by whoever runs the one commit in flight
         self._seconds = 0.0  # smoothed time of syncs in place
         self._slow_until = 0.0
+        self._recent = deque([0.0] * RECENT, RECENT)  # seconds; whoever notes `durations` adds
         # Bounded by its use: the log has one commit in flight.
         self._queue: SimpleQueue[GroupCommit | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._run, name="log", daemon=True)
@@ -52,6 +58,10 @@ class LogFlusher:
             self._queue.put(commit)
             return False
         return self._run_in_place(commit)
+
+    def least_seconds(self) -> float:
+        """Of the last syncs: what the disk takes, without what held up this or that one."""
+        return min(self._recent)  # under the GIL, so the thread adds none meanwhile
 
     def close(self, seconds: float = 5.0) -> None:
         """End the thread after what it is doing."""
@@ -67,6 +77,7 @@ class LogFlusher:
             return False
         took = time.perf_counter() - begun
         self.durations.note(took)
+        self._recent.append(took)
         self._seconds += _SMOOTHING * (took - self._seconds)
         if self._seconds > IN_PLACE_SECONDS_MAX:
             self._slow_until = self._loop.time() + TRY_AGAIN_SECONDS
@@ -81,5 +92,11 @@ class LogFlusher:
             except OSError as error:
                 self._loop.call_soon_threadsafe(self._failed, error)
                 return
-            self.durations.note(time.perf_counter() - begun)
+            took = time.perf_counter() - begun
+            self.durations.note(took)
+            is_small = commit.size <= IN_PLACE_BYTES_MAX
+            if is_small or took < self._recent[-1]:  # a large one is slow anywhere
+                self._recent.append(took)
+            if is_small and took > STILL_SLOW_SECONDS:
+                self._slow_until = self._loop.time() + TRY_AGAIN_SECONDS
             self._loop.call_soon_threadsafe(self._done, commit)

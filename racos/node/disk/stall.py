@@ -1,0 +1,41 @@
+"""A sync that does not end. The others go on without this member's promises, and all that they
+write would gather in its memory. So it hears and says nothing until the disk moves again, as if it
+were cut off, and catches up afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+QUEUE_BYTES_MAX: Final = 256 << 20  # far above what one member lets its own batches come to
+
+
+class Stall:
+    """One per driver. `seconds_max`: of one sync; no write would be answered in time anyway."""
+
+    __slots__ = ("_report", "_seconds_max", "_sequence", "_since", "is_on")
+
+    def __init__(self, report: Callable[[str], None], seconds_max: float) -> None:
+        self._report = report
+        self._seconds_max = seconds_max
+        self._sequence = -1  # of the log's last durable record,
+        self._since = 0.0  # and since when a sync was seen under way behind it
+        self.is_on = False
+
+    def look(self, now: float, durable: int, queued_bytes: int) -> None:
+        """Now and then, while a sync is under way."""
+        if durable != self._sequence:
+            self._sequence, self._since = durable, now
+        seconds = now - self._since
+        if not self.is_on and (seconds >= self._seconds_max or queued_bytes >= QUEUE_BYTES_MAX):
+            self.is_on = True
+            self._report(
+                f"disk.stalled seconds={seconds:.1f} queued_bytes={queued_bytes}: a sync does not "
+                "end, and this member takes no part until it does"
+            )
+
+    def end(self, now: float) -> None:
+        """The sync is done that it was on for."""
+        self.is_on = False
+        self._report(f"disk.moves seconds={now - self._since:.1f}")
