@@ -53,7 +53,9 @@ class Peers:
         "_returning",
         "_silent",
         "_slow_until",
+        "ahead",
         "blames",
+        "far",
         "frontiers",
         "late",
         "me",
@@ -93,7 +95,10 @@ class Peers:
         self._returning = 0  # bit set of those that were away, and have not caught up since
         self._laps: dict[int, _Lap] = {}  # of each of them
         self.late = 0  # bit set of those that are heard, but say nothing of their open rounds
-        self.slower = 0  # bit set of those with much slower disks; counts from the next tick on
+        # The node says these three; they count from the next tick on.
+        self.slower = 0  # bit set of those with much slower disks
+        self.far = 0  # likewise of those far from a quorum, while others are near one
+        self.ahead = 0  # rounds that this replica passes over in advance, as it is far
         self._silent = 0  # bit set of those that say themselves that they have no memory
         self.wholes = [0] * total  # likewise (Beat.whole), as last said since this one started
 
@@ -253,7 +258,7 @@ class Peers:
     def absent(self, now: float) -> int:
         """Bit set of replicas not worth waiting for: suspected, behind, or slow lately."""
         if now != self._absent_at:
-            mask = self.idle(now) | self.slower
+            mask = self.idle(now) | self.slower | self.far
             for peer in range(self.total):
                 if self._slow_until[peer] > now:
                     mask |= 1 << peer

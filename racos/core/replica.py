@@ -227,7 +227,7 @@ class Replica:
             self.stirred = True
         elif type(message) is Skip:
             lane, previous, upto = message
-            if upto > self.highest_round:
+            if upto > self.highest_round and not self.peers.far >> lane & 1:  # see `_keep_up`
                 self.highest_round = upto
                 self.stirred = True
             window = self.window
@@ -362,7 +362,8 @@ class Replica:
         if window.reach >= self._nulls.looked:
             self._nulls.look_further()
         own = self.own
-        if looks or own.next <= self.highest_round or own.next > own.ample or self.barrier.waiting:
+        is_due = own.next <= self.highest_round or own.next > own.ample
+        if looks or is_due or self.barrier.waiting or self.peers.ahead:
             self._keep_up(looks)
         if looks or window.frontier != self._handed_out:
             self._handed_out = window.frontier
@@ -384,6 +385,10 @@ class Replica:
         if self.vow.silent:
             return
         own, highest = self.own, self.highest_round
+        if self.peers.ahead:
+            # Near ones would wait a round trip in each round. Counted from a batch, so that two who
+            # take each other's skips for rounds in use do not drive each other on.
+            highest = max(highest, self.window.highest_one // self.quorum.total + self.peers.ahead)
         if looks or own.ample < highest or own.ample < own.next:
             self._reserve()
         if own.next <= highest:

@@ -43,7 +43,6 @@ from racos.mvcc.members.table import Members
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
 from racos.node.assembly import Calls, assemble
-from racos.node.disk import sync_times
 from racos.node.disk.stall import Stall
 from racos.node.engines import KITS, Kit
 from racos.node.fragments.copies import Copies
@@ -68,6 +67,7 @@ from racos.node.requests.batcher import Proposal, Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.requests.read_barrier import WaitingReads
 from racos.node.requests.throttle import BACKLOG_SECONDS
+from racos.node.stragglers import Stragglers
 from racos.node.turns import DONE_WITH
 from racos.storage.log import GroupCommit
 
@@ -115,7 +115,7 @@ class Driver:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
         self.member_id = options.member_id
         self._flusher = world.flusher
-        self._sync_seconds = world.sync_seconds
+        self._stragglers = Stragglers(settings, world)
         self.stall = Stall(world.report, options.limits.request_seconds)
         self._clock = world.clock
         self._lease_clock = world.lease_clock or world.clock
@@ -823,22 +823,15 @@ class Driver:
         if now - self._swept_at >= SWEEP_SECONDS:
             self._swept_at = now
             self._sweep(now)
-            self._compare_disks(live)
+            if self._hello is not None and self.votes:
+                self._compare_times(self._hello, live, now)
 
-    def _compare_disks(self, live: int) -> None:
-        """Tell the others how long syncs take here, and know who is not to be waited for."""
-        if self._hello is None:
-            return
-        own = sync_times.to_say(self._sync_seconds(), self._hello.sync_micros)
-        if own != self._hello.sync_micros:
-            self._greet(self._hello._replace(sync_micros=own))
-        hellos, peers = self.hellos | {self.me: self._hello}, self.replica.peers
-        said = {lane: hello.sync_micros for lane, hello in hellos.items() if live >> lane & 1}
-        slower = sync_times.slower(said, self.quorum.answers, peers.trips.longest)
-        if (slower ^ peers.slower) >> self.me & 1:
-            event = "disk.slower" if slower >> self.me & 1 else "disk.waited_for"
-            self._report(f"{event} sync_ms={own / 1000:g}")
-        peers.slower = slower
+    def _compare_times(self, said: wire.Hello, live: int, now: float) -> None:
+        """Tell the others how slow this member is, and know who is not to be waited for."""
+        own = self._stragglers.own(said, live, now)
+        if own != said:
+            self._greet(own)
+        self._stragglers.judge(self.hellos | {self.me: own}, live, self.replica.peers)
 
     def _has_parts(self, now: float) -> bool:
         """Whether there is work of which each look does a part."""

@@ -229,6 +229,7 @@ class Node:
             lease_clock=awake_or_not,
             can_spare=self._can_spare,
             sync_seconds=self.flusher.least_seconds,
+            round_trips=self.mesh.round_trips,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from racos.core.engine import LANES
@@ -51,6 +51,7 @@ class World(NamedTuple):
     lease_clock: Callable[[], float] | None = None
     can_spare: Callable[[int], bool] = lambda _bytes: True  # of quota and disk
     sync_seconds: Callable[[], float] = lambda: 0.0  # the least that one has taken lately
+    round_trips: Callable[[], Mapping[int, float]] = dict  # likewise, by peer
 
 
 class Options(NamedTuple):

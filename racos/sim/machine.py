@@ -28,7 +28,7 @@ from racos.sim.disk import Died, FailedRead, SimDisk
 from racos.sim.events import Action, Events
 from racos.sim.index import SimIndex
 from racos.sim.network import Frame
-from racos.sim.options import Options
+from racos.sim.options import FAR_NODE, Options
 from racos.sim.violation import Violation
 from racos.storage.ballast import NO_SPACE, Ballast
 from racos.storage.lease_mark import mark_leases
@@ -314,12 +314,18 @@ class Machine:
                 applied=lambda first, last: self._observer.applied(self.lane, first, last),
                 report=self._report,
                 sync_seconds=lambda: self.options.sync * self.sync_factor / 2,
+                round_trips=self._round_trips,
             ),
             options.of_node()._replace(member_id=self.member_id, is_new=self.is_new),
             Hello(f"n{self.lane}", ()),
         )
         self._tap(driver)
         return driver
+
+    def _round_trips(self) -> dict[int, float]:
+        """Only that to its nearest quorum matters to a node."""
+        far = self.options.far if self.lane == FAR_NODE else 0.0
+        return dict.fromkeys(range(self.options.nodes), self.options.delay + 2 * far)
 
     def _report(self, text: str) -> None:
         """What the node says to its operator. Nothing here harms a state behind the node's back, so

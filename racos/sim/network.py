@@ -20,7 +20,7 @@ from racos.node.peers.wire import NodeMessage
 from racos.sim.adversary import Adversary
 from racos.sim.bottleneck import Bottleneck
 from racos.sim.events import Events
-from racos.sim.options import Options
+from racos.sim.options import FAR_NODE, Options
 
 # What one frame says. It was bytes: see `Network.send`.
 Frame: TypeAlias = tuple[NodeMessage, ...]
@@ -153,6 +153,8 @@ class Network:
             self._hold(link, epoch, frame)
             return
         sent_at = self._events.now
+        if FAR_NODE in (sender, receiver):
+            delay += self.options.far
         if not self.datagrams:
             arrival = link.busy_until = max(sent_at + delay, link.busy_until)
             delay = arrival - sent_at

@@ -17,6 +17,8 @@ from racos.node.log.cleaner import Space
 from racos.node.ports import Options as NodeOptions
 from racos.node.requests.batcher import Limits
 
+FAR_NODE = 1
+
 Setting: TypeAlias = int | float | str | tuple[str, ...]
 
 FAULTS = (
@@ -99,6 +101,7 @@ class Options:
     inline_limit: int = 256
     compactions: float = 0.02  # share of operations
     delay: float = 0.0005  # mean of one message
+    far: float = 0.0  # so much longer take messages from and to the node n1
     sync: float = 0.001  # mean of one sync
     turn: float = 0.0001  # from an input to the turn that handles it and all that came meanwhile
     timer: float = 0.02  # from one timer's turn to the next, by the node's own clock
@@ -215,7 +218,7 @@ def draw(seed: int) -> Options:
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _hanging(_decaying(_signed(_swapping(options))))
+    return _stretched(_hanging(_decaying(_signed(_swapping(options)))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -435,6 +438,15 @@ def _hanging(options: Options) -> Options:
     if random.Random(f"hang {options.seed}").random() >= 0.15:
         return options
     return replace(options, faults=(*options.faults, "hang"))
+
+
+def _stretched(options: Options) -> Options:
+    """In a part of the worlds one node is far from the others. Not where states are hardest: in
+    their tiny parts one would be out of date before it has come."""
+    source = random.Random(f"far {options.seed}")
+    if source.random() >= 0.12 or options.nodes < 3 or options.controllers:
+        return options
+    return replace(options, far=source.choice((0.005, 0.02)))
 
 
 def _narrowed(options: Options) -> Options:

@@ -50,9 +50,12 @@ _UNACKNOWLEDGED_MS_OF_TWO = (1000, 2000)
 _KEEPALIVE_IDLE_SECONDS = 2
 _KEEPALIVE_INTERVAL_SECONDS = 1
 _KEEPALIVE_PROBES = 3
-# Of Linux's struct tcp_info: rtt, in microseconds; snd_mss, unacked, notsent_bytes and snd_wnd.
+# Of Linux's struct tcp_info: rtt and min_rtt, in microseconds; snd_mss, unacked, notsent_bytes
+# and snd_wnd.
 _INFO_RTT = Struct("=68xI")
+_INFO_MIN_RTT = Struct("=148xI")
 _INFO_BACKLOG = Struct("=16xI4xI116xI80xI")
+_UNKNOWN = 0xFFFFFFFF
 
 
 class SameNetwork(OSError):
@@ -146,6 +149,11 @@ class Outgoing(_Connection):
         """Seconds until the peer's kernel acknowledges, smoothed; None if that is not known."""
         info = self._info(_INFO_RTT)
         return info[0] / 1e6 if info else None
+
+    def least_trip(self) -> float | None:
+        """The shortest of the last minutes: the way alone, however busy either end is."""
+        info = self._info(_INFO_MIN_RTT)
+        return info[0] / 1e6 if info and info[0] != _UNKNOWN else None
 
     def _info(self, fields: Struct) -> tuple[int, ...]:
         """Of the kernel's `tcp_info`; none if it is closed, or the kernel too old to have them."""

@@ -279,6 +279,15 @@ class Mesh:
             if any(way.has_backlog() for way in peer.outgoing.values())
         ]
 
+    def round_trips(self) -> dict[int, float]:
+        """Seconds by lane, on the shortest way, as far as the kernel knows them."""
+        found = {}
+        for lane, peer in self._peers.items():
+            trips = [way.least_trip() for way in peer.outgoing.values()]
+            if known := [trip for trip in trips if trip is not None]:
+                found[lane] = min(known)
+        return found
+
     def dismiss(self, removed: Iterable[int]) -> None:
         """These have left the cluster, and are told so when they come."""
         self._removed[:] = removed

@@ -6,7 +6,6 @@ There is no kubelet. `Host.run` does its part: it starts a static pod's command 
 from __future__ import annotations
 
 import base64
-import ctypes
 import http.client
 import json
 import re
@@ -38,7 +37,6 @@ _PROGRAMS = {
 _SHARED = ("ca.*", "sa.*", "front-proxy-ca.*", "etcd/ca.*")  # by all control planes
 _KIND = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
 _NO_RUNTIME = "unix:///none"
-_NETWORK_NAMESPACE = 0x40000000
 
 
 class Host:
@@ -55,13 +53,8 @@ class Host:
         switch.ip(f"link set p{number} master br0 up")
         self._machine.ip(f"addr add {self.address}/24 dev e0")
         self._machine.ip("link set e0 up")
-        self._inside = stack.enter_context(ThreadPoolExecutor(1, initializer=self._enter))
         shutil.copytree(DEPLOY / "kubeadm", self.root / "patches")
         self._version = self.kubeadm("version -o short").strip()  # or it would look one up
-
-    def _enter(self) -> None:
-        with open(f"/proc/{self._machine.pid}/ns/net") as network:
-            assert not ctypes.CDLL(None).setns(network.fileno(), _NETWORK_NAMESPACE)
 
     # -- kubeadm -----------------------------------------------------------------------------------
 
@@ -179,7 +172,7 @@ class Host:
         self, connection: http.client.HTTPConnection, method: str, path: str, body: Any = None
     ) -> str:
         with closing(connection):
-            self._inside.submit(connection.connect).result()
+            self._machine.within(connection.connect)
             connection.request(method, path, body, {"Content-Type": "application/json"})
             answer = connection.getresponse()
             text = answer.read().decode()

@@ -140,6 +140,10 @@ class Cluster:
         for lane in range(total):
             self.start(lane)
 
+    def round_trips(self, lane: int) -> dict[int, float]:
+        """As that node's kernel would know them."""
+        return {other: 2 * self.delay for other in range(self.quorum.total) if other != lane}
+
     def post(self, entry: Frame) -> None:
         self.bytes_to[entry[1]] += len(entry[2]) + sum(map(len, entry[3]))
         if self.delay:
@@ -227,6 +231,7 @@ class Cluster:
                 stage=MemoryShelf,
                 report=self.reports.append,
                 sync_seconds=lambda: port.seconds,
+                round_trips=lambda: self.round_trips(lane),
             ),
             self.options._replace(member_id=self.member_ids[lane]),
             Hello(f"n{lane}", (f"http://{lane}",)),

@@ -5,7 +5,8 @@ import pytest
 from racos.core.quorum import bits
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Put
-from racos.node.disk import stall, sync_times
+from racos.node import stragglers
+from racos.node.disk import stall
 from tests.node.cluster import Cluster, Port
 
 SLOW = 1
@@ -105,13 +106,13 @@ def test_a_disk_that_is_always_a_little_slow_is_not_waited_for(total, size):
 )
 def test_who_is_slower(said, trip_seconds, slower):
     answers = len(said) // 2 + 1
-    assert [*bits(sync_times.slower(dict(enumerate(said)), answers, trip_seconds))] == slower
+    assert [*bits(stragglers.slower(dict(enumerate(said)), answers, trip_seconds))] == slower
 
 
 def test_a_time_is_said_again_only_when_it_has_changed_much():
     said = [0]
     for milliseconds in (2, 4, 5, 2.9, 7, 1):
-        said.append(sync_times.to_say(milliseconds / 1000, said[-1]))
+        said.append(stragglers.to_say(milliseconds / 1000, said[-1]))
     assert said[1:] == [0, 4000, 4000, 4000, 7000, 0]
 
 

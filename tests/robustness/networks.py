@@ -7,17 +7,24 @@ members' Unix sockets, which every namespace sees.
 
 from __future__ import annotations
 
+import ctypes
 import http.client
 import shutil
 import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
 
 import pytest
 
 from cluster.spec import NodeSpec
 from cluster.supervisor import LocalCluster
+from tests.robustness.long_wire import LongWire, plug
 
+T = TypeVar("T")
+
+_NETWORK_NAMESPACE = 0x40000000
 _HOLD = "ip link set lo up && echo ready && exec sleep infinity"
 
 
@@ -41,6 +48,17 @@ class Namespace:
     def ip(self, words: str) -> None:
         subprocess.run([*self.prefix, "ip", *words.split()], check=True, timeout=10)
 
+    def within(self, call: Callable[[], T]) -> T:
+        """Sockets that it makes are of this machine, wherever they are used afterwards."""
+
+        def entered() -> T:
+            with open(f"/proc/{self.pid}/ns/net") as network:
+                assert not ctypes.CDLL(None).setns(network.fileno(), _NETWORK_NAMESPACE)
+            return call()
+
+        with ThreadPoolExecutor(1) as own:
+            return own.submit(entered).result()
+
     def close(self) -> None:
         self._holder.kill()
         self._holder.wait(10)
@@ -57,6 +75,7 @@ class NetworkedCluster(LocalCluster):
         self._networks = range(networks)
         self._machines: dict[str, Namespace] = {}
         self._switch: Namespace | None = None
+        self._wires: list[LongWire] = []
         try:
             self._switch = Namespace()
             for place, node in enumerate(self.spec.nodes, 1):
@@ -83,6 +102,21 @@ class NetworkedCluster(LocalCluster):
 
     def mend(self, network: int) -> None:
         self._set_ports(network, f"master br{network}")
+
+    def move_away(self, name: str, seconds: float) -> None:
+        """Its frames in the first network take so long, each way."""
+        assert self._switch is not None
+        port = f"p0x{self.names.index(name) + 1}"
+        self._switch.ip(f"link set {port} nomaster")
+        self._switch.ip(f"link add {port}a type veth peer name {port}b")
+        self._switch.ip(f"link set {port}a master br0 up")
+        self._switch.ip(f"link set {port}b up")
+        try:
+            ends = self._switch.within(lambda: (plug(port), plug(f"{port}b")))
+        except OSError as error:
+            self.close()
+            pytest.skip(f"no sockets for whole frames: {error}")
+        self._wires.append(LongWire(*ends, seconds))
 
     def narrow(self, megabits: int) -> None:
         """Each member sends no more than that in a second, and gets no more."""
@@ -135,6 +169,8 @@ class NetworkedCluster(LocalCluster):
 
     def close(self) -> None:
         super().close()
+        while self._wires:
+            self._wires.pop().close()
         for machine in (*self._machines.values(), *([self._switch] if self._switch else [])):
             machine.close()
         self._machines.clear()

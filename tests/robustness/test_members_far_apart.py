@@ -1,14 +1,20 @@
-"""Members that are 100 ms from each other: real processes, with proxies between them."""
+"""Members that are far from each other, or one of them: real processes, with a way between them."""
 
 from __future__ import annotations
 
+import asyncio
+import statistics
 import time
 
 import pytest
 
+from tests.mqtt.processes import wait_until
 from tests.robustness.client import Client
 from tests.robustness.history import Outcome
 from tests.robustness.links import DistantCluster
+from tests.robustness.load import PATIENCE, Load
+from tests.robustness.networks import NetworkedCluster
+from tests.robustness.verify import assert_sound, endpoints
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -34,3 +40,21 @@ async def test_a_new_cluster_serves_soon_and_idle_reads_take_one_round_trip() ->
     assert took[0] >= 2 * DELAY, "the links take no time"
     assert_time(started, 10.0, "start of the cluster to its first write, seconds")
     assert_time(took[len(took) // 2], 0.3, "an idle read, seconds")
+
+
+async def test_one_far_member_does_not_set_the_pace_of_two_near_ones() -> None:
+    cluster = NetworkedCluster(3, 1)
+    cluster.move_away("n3", DELAY / 4)
+    with cluster:
+        log = cluster.log_path("n3")
+        await asyncio.to_thread(wait_until, lambda: "member.far" in log.read_text(), "the word")
+        async with Load(endpoints(cluster), per_member=1) as load:
+            await load.more_puts(15, cluster.names, PATIENCE)
+        await assert_sound(cluster, load.operations)
+    took: dict[str, list[float]] = {name: [] for name in cluster.names}
+    for each in load.operations:
+        assert each.outcome is Outcome.OK, each.error
+        took[each.member].append((each.end - each.begin) / 1e9)
+    assert min(took["n3"]) >= DELAY / 2, "the wire takes no time"
+    for name in ("n1", "n2"):
+        assert_time(statistics.median(took[name]), DELAY / 4, f"a call to {name}, seconds")

@@ -76,7 +76,8 @@ class Hello(NamedTuple):
     member_id: int = 0  # whose directory that is
     life: int = 0  # what a `Relayed` has to name; 0 where none is taken
     pairs: bool = True  # it knows how a cluster comes to have two votes, and one again
-    sync_micros: int = 0  # see racos.node.disk.sync_times
+    sync_micros: int = 0  # these two: see racos.node.stragglers
+    trip_micros: int = 0
 
 
 class Behind(NamedTuple):
@@ -301,7 +302,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.member_id = hello.member_id
     frame.hello.life = hello.life
     frame.hello.pairs = hello.pairs
-    frame.hello.sync_micros = hello.sync_micros
+    frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
     frame.hello.SetInParent()
 
 
@@ -577,7 +578,8 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     name, urls = hello.name, tuple(hello.client_urls)
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
-    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, hello.sync_micros)]
+    times = hello.sync_micros, hello.trip_micros
+    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times)]
 
 
 def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:

@@ -1,0 +1,86 @@
+"""Who is so much slower than the others, by its disk or its distance, that nobody waits for it.
+
+Each member says in its Hello how long its syncs take, and a round trip to the nearest quorum. The
+time until its promises arrive would not do: that is long, too, where it is busy for a moment, or
+holds back what nobody waits for. Safety does not depend on any of it: the others vote without that
+member, and hold its fragments, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import Final
+
+from racos.core.peers import Peers
+from racos.core.settings import Settings
+from racos.node.peers.wire import Hello
+from racos.node.ports import World
+
+QUICK_MICROS: Final = 3000  # what takes less counts as nothing
+MEASURE_SECONDS: Final = 1.0  # between two looks at the connections
+_CHANGE: Final = 1.5  # times as long, or as short, as it was said to be: then it is said again
+_VOTE_TIMES: Final = 2  # a vote takes a sync and a round trip once more,
+_VOTE_MICROS: Final = 4000  # and its work, and that for the wider batches
+# Rounds that pass among near members, at most: a far one passes over those of a round trip at once.
+_ROUND_MICROS: Final = 1000
+_AHEAD_SHARE: Final = 3 / 8  # of the window, at most: two batches of its own have to fit in
+
+
+class Stragglers:
+    """One per driver."""
+
+    __slots__ = ("_measured_at", "_settings", "_trips", "_world")
+
+    def __init__(self, settings: Settings, world: World) -> None:
+        self._settings = settings
+        self._world = world
+        self._trips: Mapping[int, float] = {}
+        self._measured_at = -inf
+
+    def own(self, hello: Hello, live: int, now: float) -> Hello:
+        """With this member's times as they are now."""
+        if now - self._measured_at >= MEASURE_SECONDS:
+            self._trips, self._measured_at = self._world.round_trips(), now
+        trips = sorted([0.0, *[trip for lane, trip in self._trips.items() if live >> lane & 1]])
+        trip = trips[: self._settings.quorum.answers][-1]
+        return hello._replace(
+            sync_micros=to_say(self._world.sync_seconds(), hello.sync_micros),
+            trip_micros=max(1, to_say(trip, hello.trip_micros)),
+        )
+
+    def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:
+        """Tell `peers` who they are; `hellos` has this member's, too."""
+        me, answers = self._settings.lane, self._settings.quorum.answers
+        syncs = {lane: hello.sync_micros for lane, hello in hellos.items() if live >> lane & 1}
+        trips = {lane: hellos[lane].trip_micros for lane in syncs}
+        slow = slower(syncs, answers, peers.trips.longest)
+        far = slower(trips, answers) if all(trips.values()) else 0  # earlier versions say none
+        if (slow ^ peers.slower) >> me & 1:
+            event = "disk.slower" if slow >> me & 1 else "disk.waited_for"
+            self._world.report(f"{event} sync_ms={syncs[me] / 1000:g}")
+        if (far ^ peers.far) >> me & 1:
+            event = "member.far" if far >> me & 1 else "member.waited_for"
+            self._world.report(f"{event} round_trip_ms={trips[me] // 1000}")
+        peers.slower, peers.far, peers.ahead = slow, far, 0
+        if far >> me & 1:
+            most = int(_AHEAD_SHARE * self._settings.rounds_max)
+            peers.ahead = min(trips[me] // _ROUND_MICROS, most)
+
+
+def to_say(seconds: float, said: int) -> int:
+    """Microseconds; what was `said` last, if that is still about right."""
+    micros = min(round(seconds * 1e6), (1 << 32) - 1)
+    if said / _CHANGE < micros < said * _CHANGE:
+        return said
+    return micros if micros >= QUICK_MICROS else 0
+
+
+def slower(said: Mapping[int, int], answers: int, trip_seconds: float = 0.0) -> int:
+    """Bit set of the lanes whose time is longer than a vote without them; `said` is by lane, of
+    those that answer. The quickest `answers` never are among them."""
+    if len(said) <= answers:
+        return 0
+    needed = max(sorted(said.values())[answers - 1], QUICK_MICROS // 2)
+    longest = _VOTE_TIMES * needed + _VOTE_MICROS + trip_seconds * 1e6
+    return sum([1 << lane for lane, micros in said.items() if micros > longest])
