@@ -162,6 +162,7 @@ class GrowingMachine(Machine):
             if occupant is not None and (now := self.peer(occupant.id)) is not None
         }
         new = self._make_driver(old.log, old.vow_file)
+        self._transitions = self.transitions()
         take_over(new, old, peers)
         self.driver = new
         self.world.renumbered(self)
