@@ -43,11 +43,11 @@ class Stragglers:
         if now - self._measured_at >= MEASURE_SECONDS:
             self._trips, self._measured_at = self._world.round_trips(), now
         trips = sorted([0.0, *[trip for lane, trip in self._trips.items() if live >> lane & 1]])
-        trip = trips[: self._settings.quorum.answers][-1]
-        return hello._replace(
-            sync_micros=to_say(self._world.sync_seconds(), hello.sync_micros),
-            trip_micros=max(1, to_say(trip, hello.trip_micros)),
-        )
+        answers, trip = self._settings.quorum.answers, 0
+        if len(trips) >= answers:
+            trip = max(1, to_say(trips[answers - 1], hello.trip_micros))
+        sync = to_say(self._world.sync_seconds(), hello.sync_micros)
+        return hello._replace(sync_micros=sync, trip_micros=trip)
 
     def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:
         """Tell `peers` who they are; `hellos` has this member's, too."""
@@ -55,7 +55,7 @@ class Stragglers:
         syncs = {lane: hello.sync_micros for lane, hello in hellos.items() if live >> lane & 1}
         trips = {lane: hellos[lane].trip_micros for lane in syncs}
         slow = slower(syncs, answers, peers.trips.longest)
-        far = slower(trips, answers) if all(trips.values()) else 0  # earlier versions say none
+        far = slower(trips, answers) if all(trips.values()) else 0  # 0: it is not known
         if (slow ^ peers.slower) >> me & 1:
             event = "disk.slower" if slow >> me & 1 else "disk.waited_for"
             self._world.report(f"{event} sync_ms={syncs[me] / 1000:g}")

@@ -323,9 +323,10 @@ class Machine:
         return driver
 
     def _round_trips(self) -> dict[int, float]:
-        """Only that to its nearest quorum matters to a node."""
+        """Only that to its nearest quorum matters to a node, and only where one is far."""
         far = self.options.far if self.lane == FAR_NODE else 0.0
-        return dict.fromkeys(range(self.options.nodes), self.options.delay + 2 * far)
+        lanes = range(self.options.nodes) if self.options.far else ()
+        return dict.fromkeys(lanes, self.options.delay + 2 * far)
 
     def _report(self, text: str) -> None:
         """What the node says to its operator. Nothing here harms a state behind the node's back, so

@@ -87,6 +87,17 @@ def test_where_all_are_far_nobody_is():
     assert cluster.reports == []
 
 
+def test_nor_before_all_have_reached_a_quorum():
+    cluster = Stretched(far=(0, 1, 2))
+    for lane in range(3):
+        cluster.crash(lane)
+    for lane in range(3):
+        cluster.start(lane)
+        cluster.run(0.4)
+    cluster.run(2.0)
+    assert not [line for line in cluster.reports if line.startswith("member.")]
+
+
 def test_nor_beside_members_of_a_version_that_says_nothing_of_it():
     cluster = Stretched()
     driver = cluster.driver(FAR)

@@ -77,7 +77,7 @@ class Hello(NamedTuple):
     life: int = 0  # what a `Relayed` has to name; 0 where none is taken
     pairs: bool = True  # it knows how a cluster comes to have two votes, and one again
     sync_micros: int = 0  # these two: see racos.node.stragglers
-    trip_micros: int = 1
+    trip_micros: int = 0
 
 
 class Behind(NamedTuple):
