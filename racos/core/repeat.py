@@ -73,3 +73,11 @@ class Repeater:
         if payload.coded:
             share &= sum(1 << index for index in payload.fragments)
         self._outbox.send(peer, Pay(slot.lane, slot.round, slot.round - 1, payload, share))
+
+    def say_nulls(self, slot: Slot) -> None:
+        """Its owner has proposed in a slot that is null: it has missed that, and would try the next
+        ones that were settled in advance one by one."""
+        window, lane, last = self._window, slot.lane, slot.round
+        while last < window.reach and window.value_at(window.position(last + 1, lane)) == 0:
+            last += 1
+        self._outbox.send(lane, Decide(lane, slot.round, last, 0))

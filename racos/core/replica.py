@@ -518,6 +518,8 @@ class Replica:
                 self.agreement.advance(slot)
         elif slot.decided and not slot.recorded:
             slot.payload, slot.stored = pay.payload, pay.held
+        elif not slot.decided and sender == pay.lane:
+            self._repeater.say_nulls(slot)
 
     def _handle_state(self, sender: int, state: State) -> None:
         for slot in self._undecided(sender, state, []):

@@ -410,7 +410,7 @@ class Driver:
         durable = self.log.done(commit)
         self.flushing = False
         if self.stall.is_on:
-            self.stall.end(self._clock())
+            self.stall.synced(self._clock(), self.log.queued_bytes)
         if self.keeper.retention.reserving:
             self.keeper.durable(durable)
         if self.healer.syncing or self.healer.holdings.records:

@@ -58,3 +58,10 @@ def test_until_it_speaks_of_the_open_rounds(said, stays_idle):
     assert replica.window.round == 10
     replica.receive(LATE, said)
     assert is_idle(replica) == stays_idle
+
+
+def test_an_owner_that_proposes_where_its_lane_was_settled_is_told_how_far_that_goes():
+    replica = Replica(Settings(Quorum.of(3), ME, b"secret"), 0.0)
+    replica.receive(OTHER, Decide(LATE, 1, 20, 0))
+    replica.receive(LATE, Pay(LATE, 2, 0, Payload(b"its own"), 1))
+    assert (LATE, Decide(LATE, 2, 20, 0)) in replica.take_effects().sends

@@ -150,10 +150,12 @@ def test_nothing_gathers_without_end_behind_a_sync_that_hangs(monkeypatch, bound
     assert driver.live(cluster.now) == 1 << SLOW
     assert cluster.driver(0).live(cluster.now) == 0b101
 
-    cluster.ports[SLOW].takes = 0.0
+    cluster.ports[SLOW].takes = 0.05
+    cluster.run(0.03)
+    assert ["disk.moves" in line for line in cluster.reports].count(True) == (bound == "seconds")
     cluster.run(2.0)
     cluster.do(SLOW, Put(b"own", b"1"))
     cluster.crash(2)
     assert cluster.value(SLOW, b"k") == cluster.value(0, b"k")
     said = [line.split()[0] for line in cluster.reports if line.startswith("disk.")]
-    assert said == ["disk.stalled", "disk.moves"]
+    assert (said[0], said[-1]) == ("disk.stalled", "disk.moves")
