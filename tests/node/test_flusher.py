@@ -82,7 +82,7 @@ async def test_after_slow_syncs_the_other_thread_takes_over(
 
 
 async def test_none_is_tried_in_place_while_those_of_the_thread_are_slow(monkeypatch) -> None:
-    monkeypatch.setattr(module, "STILL_SLOW_SECONDS", -1.0)
+    monkeypatch.setattr(module, "STILL_SLOW_SECONDS", 0.0)
     owner = Owner()
     owner.start(Work(IN_PLACE_BYTES_MAX + 1))
     await owner.end()
@@ -91,6 +91,11 @@ async def test_none_is_tried_in_place_while_those_of_the_thread_are_slow(monkeyp
     owner.start(Work())
     await owner.end()
     owner.flusher.has_other_work = lambda: False
+    assert not owner.start(Work())
+    await owner.end()
+    owner.flusher._slow_until = 0.0  # as a second later; by then much has gathered
+    owner.start(Work(IN_PLACE_BYTES_MAX + 1, seconds=0.001))
+    await owner.end()
     assert not owner.start(Work())
     owner.flusher.close()
 

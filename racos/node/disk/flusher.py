@@ -97,6 +97,6 @@ class LogFlusher:
             is_small = commit.size <= IN_PLACE_BYTES_MAX
             if is_small or took < self._recent[-1]:  # a large one is slow anywhere
                 self._recent.append(took)
-            if is_small and took > STILL_SLOW_SECONDS:
+            if self._recent[-1] > STILL_SLOW_SECONDS:
                 self._slow_until = self._loop.time() + TRY_AGAIN_SECONDS
             self._loop.call_soon_threadsafe(self._done, commit)
