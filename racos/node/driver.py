@@ -89,6 +89,7 @@ class Driver:
     _amid = 0  # bit set of those from which a part of a frame has come
     _frontier = 0  # all below is decided and was handed on; the replica may know more since
     flushing = False  # a log batch is on its way to the disk
+    _flushing_since = 0.0
     _lazy_since: float | None = None  # when the log got what is not synced; -1: it is urgent
     _promised_since: float | None = None  # when it got a promise
     _is_busy = False  # something came since the last tick
@@ -399,7 +400,7 @@ class Driver:
         if commit is None:
             return False
         self._lazy_since = None
-        self.flushing = True
+        self.flushing, self._flushing_since = True, now
         if not self._flusher.start(commit):
             return False
         self.flushed(commit)
@@ -789,7 +790,7 @@ class Driver:
     def _tick(self, now: float) -> None:
         self._ticked_at = now
         if self.flushing:
-            self.stall.look(now, self.log.durable_sequence, self.log.queued_bytes)
+            self.stall.look(now, self._flushing_since, self.log.queued_bytes)
         if self.replica.leases is not None:
             self._look_at_leases(self.replica.leases)
         self.replica.tick(now)

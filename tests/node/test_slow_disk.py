@@ -7,6 +7,7 @@ from racos.errors import RequestTimedOut
 from racos.mvcc.command import Put
 from racos.node import stragglers
 from racos.node.disk import stall
+from racos.node.log.cleaner import Cleaner
 from tests.node.cluster import Cluster, Port
 
 SLOW = 1
@@ -31,8 +32,8 @@ class SlowPort(Port):
 class Slowed(Cluster):
     port = SlowPort
 
-    def __init__(self, total=3):
-        super().__init__(total, total // 2, total // 2 + 1)
+    def __init__(self, total=3, **options):
+        super().__init__(total, total // 2, total // 2 + 1, **options)
         self.run(0.3)
 
     def write(self, seconds, lane=0, size=10):
@@ -159,3 +160,18 @@ def test_nothing_gathers_without_end_behind_a_sync_that_hangs(monkeypatch, bound
     assert cluster.value(SLOW, b"k") == cluster.value(0, b"k")
     said = [line.split()[0] for line in cluster.reports if line.startswith("disk.")]
     assert (said[0], said[-1]) == ("disk.stalled", "disk.moves")
+
+
+def test_a_pause_after_a_sync_that_only_removed_segments_is_no_stall(monkeypatch):
+    """Such a one leaves the log's durable end where it was."""
+    monkeypatch.setattr(Cleaner, "tick", lambda *_, **__: None)  # the test chooses the moment
+    cluster = Slowed(1, segment_bytes=4096)
+    driver = cluster.driver(0)
+    cluster.ports[0].takes = 0.02
+    cluster.write(1.5, size=5)
+    cluster.run(0.5)
+    driver.log.remove(driver.log.segments[:1])
+    driver.keeper.writer.logged()
+    cluster.run(3.0)
+    cluster.write(0.1, size=5)
+    assert cluster.reports == []

@@ -14,23 +14,19 @@ QUEUE_BYTES_MAX: Final = 256 << 20  # far above what one member lets its own bat
 class Stall:
     """One per driver. `seconds_max`: of one sync; no write would be answered in time anyway."""
 
-    __slots__ = ("_began", "_report", "_seconds_max", "_sequence", "_since", "is_on")
+    __slots__ = ("_began", "_report", "_seconds_max", "is_on")
 
     def __init__(self, report: Callable[[str], None], seconds_max: float) -> None:
         self._report = report
         self._seconds_max = seconds_max
-        self._sequence = -1  # of the log's last durable record,
-        self._since = 0.0  # and since when a sync was seen under way behind it
         self.is_on = False
         self._began = 0.0  # the sync for which it is on
 
-    def look(self, now: float, durable: int, queued_bytes: int) -> None:
-        """Now and then, while a sync is under way."""
-        if durable != self._sequence:
-            self._sequence, self._since = durable, now
-        seconds = now - self._since
+    def look(self, now: float, began: float, queued_bytes: int) -> None:
+        """Now and then, while the sync is under way that `began` then."""
+        seconds = now - began
         if not self.is_on and (seconds >= self._seconds_max or queued_bytes >= QUEUE_BYTES_MAX):
-            self.is_on, self._began = True, self._since
+            self.is_on, self._began = True, began
             self._report(
                 f"disk.stalled seconds={seconds:.1f} queued_bytes={queued_bytes}: a sync does not "
                 "end, and this member takes no part until it does"
