@@ -18,6 +18,7 @@ import pytest
 from cluster.spec import free_ports, lay_out
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.server import FINISH_SECONDS
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client, Watch
 from tests.e2e.serving import CLEAN, ROOT, command, serving
@@ -66,10 +67,13 @@ def test_a_write_under_way_is_carried_out_before_the_end_if_it_can_be(has_quorum
         if has_quorum:
             cluster.resume("n2")
         failure = put.exception()
+        answered = time.monotonic() - began
         wait_until(lambda: cluster.state("n1") is State.GONE, "its end")
         took = time.monotonic() - began
         cluster.resume("n2")
         cluster.resume("n3")
+    if has_quorum:  # after so long it is right to give the write up
+        assert_time(answered, FINISH_SECONDS, "until the write was answered, s")
     assert (failure and failure.details()) == (None if has_quorum else "etcdserver: server stopped")
     assert_time(took, STOP_SECONDS_MAX, "until it had stopped, s")
 
