@@ -8,7 +8,7 @@ it is not. Assert first what may never be wrong, then the time.
 from __future__ import annotations
 
 import fcntl
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -21,6 +21,13 @@ def assert_time(took: float, limit: float, what: str) -> None:
     """Both in the same unit. Not inside of a task group, which would wrap the error."""
     if took >= limit:
         raise TooLong(f"{what}: {took:.4g}, the limit is {limit:.4g}")
+
+
+def assert_answered(counts: Iterable[int]) -> None:
+    """Operations of short windows: the machine may have stood still for all of one."""
+    if 0 in (found := list(counts)):
+        raise TooLong(f"no answer within a window: {found}")
+    assert found
 
 
 @contextmanager

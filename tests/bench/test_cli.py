@@ -22,6 +22,7 @@ from bench.users import logged_in
 from cluster.supervisor import Supervisor
 from racos import __version__
 from tests.cluster.standin import free_base_port
+from tests.timing import assert_answered, assert_time
 
 USUAL_CASES = tuple(Case.parse(text) for text in USUAL)
 
@@ -127,7 +128,7 @@ def test_gets_on_a_cluster_of_its_own(tmp_path: Path) -> None:
     data = json.loads(report.read_text())
     assert [each["case"]["size"] for each in data["summaries"]] == [8, 65536]
     for each in data["measurements"]:
-        assert each["operations"] > 0
+        assert_answered([each["operations"]])
         assert each["server_cpu_s"] > 0
         assert each["wire_bytes"] > 0
     assert list((tmp_path / "data").iterdir()) == []  # what the clusters wrote is gone
@@ -145,6 +146,8 @@ def test_plain_copies_beside_fragments(tmp_path: Path) -> None:
     assert result.exit_code == 0, result.stderr
     assert "ratio" in result.stdout
     summaries = json.loads(report.read_text())["summaries"]
+    # Bytes and operations are counted a moment apart.
+    assert_time(max(each["longest_gap_s"] for each in summaries), 0.3, "longest gap, s")
     # From the client to one node, and from there to two: half of each value, or all of it.
     fragments, copies = (each["wire_bytes_per_value_byte"] for each in summaries)
     assert 1.8 < fragments < 2.4
@@ -214,7 +217,8 @@ def test_both_systems_with_tls(tmp_path: Path) -> None:
     assert ", 3 nodes with TLS" in result.stdout
     data = json.loads(report.read_text())
     assert data["workload"]["tls"]
-    assert [each["operations"] > 0 for each in data["measurements"]] == [True] * 4
+    assert len(data["measurements"]) == 4
+    assert_answered(each["operations"] for each in data["measurements"])
 
 
 @pytest.mark.process

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from contextlib import asynccontextmanager
 from time import monotonic, sleep
@@ -291,15 +292,17 @@ async def test_a_stall_counts_for_all_that_would_have_been_asked() -> None:
     async with serving(app) as endpoint:
         load = Load(puts_of(1), [endpoint], clients=2, rate=200)
         await load.open()
-        loading = asyncio.create_task(loaded(load, 0.8))
+        began, loading = time.monotonic(), asyncio.create_task(loaded(load, 0.8))
         while load.done < 20:  # bounded by the run itself
-            assert not loading.done()
+            assert_time(time.monotonic() - began, 0.6, "until the stall's beginning, s")
             await asyncio.sleep(0)
         app.open.clear()
         await asyncio.sleep(0.3)  # the stall itself
         app.open.set()
+        ended = time.monotonic() - began
         result = await loading
         load.close()
+    assert_time(ended, 0.6, "until the stall's end, s")  # or what was due in it is not sent
     assert arrived(result) == pytest.approx(160, abs=2)
     late = sum(count for upper, count in result.latency.steps() if upper > 0.05)
     # 60 operations were due in the stall; those of its last 50 ms were less late than that.

@@ -17,6 +17,7 @@ from bench.table import table_of
 from tests.bench.test_cli import invoke
 from tests.bench.test_report import MACHINE, WORKLOAD, comparison, measurement
 from tests.cluster.standin import free_base_port
+from tests.timing import assert_answered
 
 
 def test_suites_hold_every_kind_of_workload() -> None:
@@ -224,6 +225,7 @@ def test_stores_of_two_sizes_take_turns(tmp_path: Path, monkeypatch: pytest.Monk
         for window in (1, 2)
         for keys in (10, 40)
     ]
-    assert all(each.operations and not each.errors for each in taken)
+    assert not any(each.errors for each in taken)
+    assert_answered(each.operations for each in taken)
     assert len(rows_of(done.stdout, "beside 10 keys")) == 2
     assert not list((tmp_path / "data").rglob("*.log"))
