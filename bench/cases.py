@@ -32,6 +32,8 @@ LEASE_GRANT: Final = "lease-grant"
 LEASE_KEEPALIVE: Final = "lease-keepalive"
 KUBE: Final = "kube"
 
+PAUSE_PERIOD_MS: Final = 100  # that of Linux's CPU limits
+
 _UNITS: Final = {"": 1, "b": 1, "k": 2**10, "kib": 2**10, "m": 2**20, "mib": 2**20}
 
 
@@ -142,6 +144,7 @@ class Case:
     keys: int = 0  # keys (or leases) in use; 0: as usual
     down: int = 0  # nodes killed before the load begins
     kill: float = 0.0  # seconds into the window when a node is killed; 0: none is
+    pause: int = 0  # a node without clients stands still for so many of each PAUSE_PERIOD_MS
 
     def __post_init__(self) -> None:
         kind = _KINDS.get(self.workload)
@@ -151,6 +154,10 @@ class Case:
             raise ValueError("a workload needs at least one client")
         if min(self.rate, self.keys, self.down, self.kill) < 0:
             raise ValueError("rate, keys, down and kill cannot be negative")
+        if not 0 <= self.pause < PAUSE_PERIOD_MS:
+            raise ValueError(f"pause is milliseconds of each {PAUSE_PERIOD_MS}, and less than that")
+        if self.pause and (self.down or self.kill):
+            raise ValueError("pause does not go with down or kill")
         if bool(kind.distribution) != bool(self.distribution):
             raise ValueError(f"{self.workload} takes no distribution of keys")
         if self.size < kind.size_min:
@@ -171,7 +178,7 @@ class Case:
     def parse(cls, text: str) -> Case:
         """A case from NAME[:SIZE[:CLIENTS[:DISTRIBUTION]]][,OPTION=NUMBER].. ; raises ValueError.
 
-        Options: rate, keys, down, kill.
+        Options: rate, keys, down, kill, pause.
         """
         head, *options = text.strip().split(",")
         name, *rest = head.split(":")
@@ -205,7 +212,9 @@ class Case:
                 return replace(self, down=parse_count(number))
             case "kill":
                 return replace(self, kill=_seconds(number))
-        raise ValueError(f"{option!r} is no option: want rate=, keys=, down= or kill=")
+            case "pause":
+                return replace(self, pause=parse_count(number))
+        raise ValueError(f"{option!r} is no option: want rate=, keys=, down=, kill= or pause=")
 
     @property
     def text(self) -> str:
@@ -227,6 +236,8 @@ class Case:
             parts.append(f"{self.down} down")
         if self.kill:
             parts.append(f"a node killed after {self.kill:g} s")
+        if self.pause:
+            parts.append(f"a node paused for {self.pause} of {PAUSE_PERIOD_MS} ms")
         return ", ".join(parts)
 
     @property

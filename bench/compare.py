@@ -12,11 +12,12 @@ import os
 import random
 import shutil
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import ExitStack, closing, nullcontext
+from contextlib import AbstractAsyncContextManager, ExitStack, closing, nullcontext
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
+from . import followers
 from .cases import Case
 from .drive import BenchError, Drive, Kill
 from .local import ClusterError, Supervisor
@@ -81,6 +82,8 @@ class Plan:
             raise BenchError("a case that kills a node cannot share its cluster")
         if case.down and 2 * (case.down + bool(case.kill)) >= self.nodes:
             raise BenchError(f"{case.down} of {self.nodes} nodes down leave no majority to load")
+        if case.pause and (self.endpoints or self.nodes < 3):
+            raise BenchError("to pause a node takes a cluster of its own, of three nodes or more")
         others = len(self.endpoints) if self.endpoints else self.nodes - case.down
         if case.fills_one_node and 1 in (others, self.writers):
             raise BenchError(f"{case.workload} needs a second node, to read from")
@@ -271,7 +274,13 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
     endpoints = list(cluster.endpoints() if cluster is not None else plan.endpoints)
     downed: tuple[str, ...] = ()
     if cluster is not None and case.down:
-        endpoints, downed = await _take_down(cluster, case.down)
+        endpoints, downed = await followers.choose(cluster, case.down)
+        for name in downed:
+            await asyncio.to_thread(cluster.kill, name)
+    pausing: AbstractAsyncContextManager[None] = nullcontext()
+    if cluster is not None and case.pause:
+        endpoints, (paused,) = await followers.choose(cluster, 1)
+        pausing = followers.pauses(cluster, paused, case.pause)
     endpoints = endpoints[: plan.writers]
     told = (await member_status(endpoints[0])).version
     kill = None
@@ -290,7 +299,8 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         kill=kill,
         progress=progress,
     )
-    outcome = await drive.run()
+    async with pausing:
+        outcome = await drive.run()
     return Measurement(
         system=turn.session.system,
         version=version_of(turn.session.system, told, started=cluster is not None),
@@ -314,20 +324,6 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         killed_at_s=outcome.killed_at_s,
         down=downed,
     )
-
-
-async def _take_down(cluster: Supervisor, count: int) -> tuple[list[str], tuple[str, ...]]:
-    """Kill so many nodes that do not lead; the endpoints that are left, and who was killed.
-
-    Not the leader: etcd would only elect another one, before the load begins.
-    """
-    endpoints = cluster.endpoints()
-    leader = await leader_position(endpoints)
-    others = [name for place, name in enumerate(cluster.names) if place != leader]
-    victims = tuple(others[-count:])
-    for name in victims:
-        await asyncio.to_thread(cluster.kill, name)
-    return [cluster.endpoint(name) for name in cluster.names if name not in victims], victims
 
 
 def specs_of(turn: Turn, endpoints: Sequence[str]) -> list[Spec]:

@@ -50,7 +50,7 @@ def print_overview(comparison: Comparison, console: Console) -> None:
 
 def _table(comparison: Comparison) -> Table:
     table = Table(title=title_of(comparison), box=box.SIMPLE_HEAD, show_lines=True)
-    table.add_column("workload", no_wrap=True)
+    table.add_column("workload")
     table.add_column("")
     for column in _COLUMNS:
         table.add_column(column.title, justify="right")

@@ -20,6 +20,7 @@ from rich.progress import (
     TextColumn,
     TimeElapsedColumn,
 )
+from rich.table import Column
 
 from racos.tls.client import ClientTls
 
@@ -171,7 +172,7 @@ class _Display:
 def _bars() -> Progress:
     return Progress(
         SpinnerColumn(),
-        TextColumn("{task.description}"),
+        TextColumn("{task.description}", table_column=Column()),  # wraps, so that no figure is cut
         BarColumn(),
         TimeElapsedColumn(),
         TextColumn("{task.fields[note]}"),

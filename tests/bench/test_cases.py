@@ -61,6 +61,8 @@ def test_cases_as_people_type_them(text: str, case: Case) -> None:
         ("put,keys=many", "'many' is no number"),
         ("put,kill=soon", "'soon' is no number of seconds"),
         ("put,kill=-1", "cannot be negative"),
+        ("put,pause=100", "milliseconds of each 100, and less than that"),
+        ("put,pause=50,down=1", "does not go with down or kill"),
         ("txn,kill=1", "does not try again"),
     ],
 )

@@ -10,9 +10,11 @@ import pytest
 
 from bench.cases import Case
 from bench.compare import Filled, Plan, Session, Turn, compare, specs_of
+from bench.drive import BenchError
 from bench.runner import Spec
-from cluster.supervisor import Supervisor
+from cluster.supervisor import State, Supervisor
 from tests.bench.test_cli import invoke
+from tests.timing import assert_answered
 
 
 def test_each_case_has_clusters_of_its_own() -> None:
@@ -89,9 +91,34 @@ def test_nodes_are_down_before_the_load(tmp_path: Path) -> None:
     for each in data["measurements"]:
         (victim,) = each["down"]
         assert victim in ("n1", "n2", "n3")
-        assert each["operations"] > 0
+        assert_answered([each["operations"]])
         assert each["errors"] == {}
     assert "64 B, 4 clients, 1 down" in result.stdout
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_a_node_without_clients_is_paused_during_the_load(tmp_path, monkeypatch):
+    states, resume = [], Supervisor.resume
+
+    def look_and_resume(cluster, name):
+        states.append([cluster.state(each) for each in cluster.names].count(State.PAUSED))
+        resume(cluster, name)
+
+    monkeypatch.setattr(Supervisor, "resume", look_and_resume)
+    result = invoke(
+        *("compare", "--workload=put:64:4,pause=50", "--only=racos", "--seconds=0.5"),
+        *("--warm-up=0", "--repetitions=1", "--data-dir", str(tmp_path)),
+    )
+    assert result.exit_code == 0, result.stderr
+    assert "a node paused for 50 of 100 ms" in result.stdout
+    assert states.count(1) > 1 == max(states)
+
+
+@pytest.mark.parametrize("where", [{"nodes": 2}, {"endpoints": ("a:1", "b:1", "c:1")}])
+def test_who_cannot_be_paused(where):
+    with pytest.raises(BenchError, match="a cluster of its own, of three nodes or more"):
+        Plan(cases=(Case.parse("put,pause=50"),), **where)
 
 
 @pytest.mark.process
@@ -115,7 +142,7 @@ def test_a_store_grows_in_one_cluster(tmp_path: Path) -> None:
     found = json.loads(report.read_text())["measurements"]
     told = [(each["case"]["workload"], each["case"]["keys"]) for each in found]
     assert told == [(name, keys) for keys in (600, 25_000) for name in ("count", "rewrite")]
-    assert all(each["operations"] > 0 for each in found)
+    assert_answered(each["operations"] for each in found)
     memory = [each["memory_ready"] for each in found]
     assert 0 < found[0]["memory_empty"] < memory[0]
     assert memory[2] > memory[1] + 16 * 25_000
@@ -139,7 +166,7 @@ def test_streams_and_mixes_of_two_processes(tmp_path: Path) -> None:
     assert [each["case"]["workload"] for each in found] == [
         case.partition(":")[0] for case in cases
     ]
-    assert all(each["operations"] > 0 for each in found)
+    assert_answered(each["operations"] for each in found)
     watch, *_, kube, _, rated = found
     assert 4 <= watch["operations"] / watch["figures"]["puts"] < 8  # six, but for the window's ends
     assert watch["memory_items"] == 6

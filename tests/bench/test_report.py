@@ -138,6 +138,15 @@ def test_overview_has_a_row_for_each_workload() -> None:
     assert ours[-5] == "4.0"  # only half of the operations write
 
 
+def test_a_long_name_of_a_workload_cuts_no_figure():
+    case = Case.parse("ycsb-a:64k:1000,rate=100k,keys=1m,pause=50")
+    result = comparison(*(measurement(name, 24_690, case=case) for name in ("racos", "etcd")))
+    stream = StringIO()
+    print_overview(result, Console(file=stream, width=80))
+    assert "12,345" in stream.getvalue()
+    assert "…" not in stream.getvalue()
+
+
 def test_overview_of_one_system_has_no_ratio() -> None:
     stream = StringIO()
     lone = measurement("etcd", 300, server_cpu_s=None, disk_bytes=None, wire_bytes=None)
