@@ -49,6 +49,7 @@ class Sample(NamedTuple):
     figures: Mapping[str, float]  # by name, sums over all labels
     calls: Mapping[str, float]  # by method
     syncs: Mapping[float, float]  # how many took at most so long
+    straggles: Sequence[str]  # the labels of the reasons for which it is not waited for
 
 
 def top_command(
@@ -118,14 +119,17 @@ class Watch:
 def read_sample(at: float, text: str) -> Sample:
     """Of the text that a member has at /metrics."""
     figures, calls, syncs = defaultdict[str, float](float), defaultdict[str, float](float), {}
+    straggles = []
     for name, labels, value in _LINE.findall(text):
         figures[name] += float(value)
+        if name == "racos_straggler" and float(value):
+            straggles.append(labels)
         if name in (_CALLS, _SYNC) and (label := _LABEL.search(labels)):
             if name == _CALLS:
                 calls[label[1]] += float(value)
             else:
                 syncs[float(label[1])] = float(value)
-    return Sample(at, figures, calls, syncs)
+    return Sample(at, figures, calls, syncs, straggles)
 
 
 def _members(endpoints: str, tls: ClientTls) -> list[str]:
@@ -178,7 +182,7 @@ def _row(member: str, then: Sample | None, now: Sample | None, newest: int) -> R
         cpu,
         int(figures["racos_alarms"]),
     )
-    return {"member": member, "state": _state(figures), **dict(zip(_COLUMNS, values, strict=True))}
+    return {"member": member, "state": _state(now), **dict(zip(_COLUMNS, values, strict=True))}
 
 
 _COLUMNS: Final = (
@@ -187,14 +191,26 @@ _COLUMNS: Final = (
 )  # fmt: skip
 
 
+_STRAGGLING: Final = {
+    'reason="disk"': "slow disk",
+    'reason="pauses"': "short of CPU",
+    'reason="distance"': "far",
+}
+
+
 def _revision(sample: Sample) -> int:
     return int(sample.figures.get("etcd_debugging_mvcc_current_revision", 0))
 
 
-def _state(figures: Mapping[str, float]) -> str:
+def _state(sample: Sample) -> str:
+    figures = sample.figures
     if figures["racos_silent"]:
         return "recovering"
-    return "ok" if figures["etcd_server_has_leader"] else "no majority"
+    if figures.get("racos_disk_stalled"):
+        return "disk hangs"
+    if not figures["etcd_server_has_leader"]:
+        return "no majority"
+    return next((text for why, text in _STRAGGLING.items() if why in sample.straggles), "ok")
 
 
 def _slow_sync(now: Sample, then: Sample) -> float | None:

@@ -71,6 +71,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
+      - alert: RacosDiskHangs
+        expr: racos_disk_stalled{job=~"racos.*"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a sync of {{ $labels.instance }} does not end, and it takes no part"
+      - alert: RacosStraggler
+        # To be far away is mostly meant.
+        expr: avg_over_time(racos_straggler{job=~"racos.*", reason!="distance"}[10m]) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the others do not wait for {{ $labels.instance }} because of its {{ $labels.reason }}"
       - alert: RacosFewDescriptors
         expr: process_open_fds{job=~"racos.*"} / process_max_fds{job=~"racos.*"} > 0.8
         for: 10m

@@ -97,7 +97,7 @@ class Peers:
         self.late = 0  # bit set of those that are heard, but say nothing of their open rounds
         # The node says these three; they count from the next tick on.
         self.slower = 0  # bit set of those with much slower disks
-        self.far = 0  # likewise of those far from a quorum, while others are near one
+        self.far = 0  # likewise of those far from a quorum, or often paused, while others are not
         self.ahead = 0  # rounds that this replica passes over in advance, as it is far
         self._silent = 0  # bit set of those that say themselves that they have no memory
         self.wholes = [0] * total  # likewise (Beat.whole), as last said since this one started

@@ -259,6 +259,10 @@ class Replica:
             if peer != self.me:
                 self.outbox.send(peer, Pay(self.me, round_, previous, payload, share))
         self.agreement.accept(slot, payload, shares[self.me])
+        # The others jump to this round: they need the next ones, too, before this replica's sync.
+        if self.peers.ahead and (skip := self.own.skip_to(round_ + self.peers.ahead)):
+            self.window.link(self.me, skip.previous, skip.upto)
+            self.outbox.send(ALL, skip)
         return slot.position
 
     def change(self, position: int, change: Change) -> Config | None:

@@ -67,7 +67,7 @@ from racos.node.requests.batcher import Proposal, Replies, Reply
 from racos.node.requests.leases import BarrierReply
 from racos.node.requests.read_barrier import WaitingReads
 from racos.node.requests.throttle import BACKLOG_SECONDS
-from racos.node.stragglers import Stragglers
+from racos.node.stragglers import Stragglers, Writes
 from racos.node.turns import DONE_WITH
 from racos.storage.log import GroupCommit
 
@@ -829,10 +829,18 @@ class Driver:
 
     def _compare_times(self, said: wire.Hello, live: int, now: float) -> None:
         """Tell the others how slow this member is, and know who is not to be waited for."""
-        own = self._stragglers.own(said, live, now)
+        writes = Writes(self.batcher.pacing.proposed_commands, self.applier.commands)
+        own = self._stragglers.own(said, live, writes, now)
         if own != said:
             self._greet(own)
         self._stragglers.judge(self.hellos | {self.me: own}, live, self.replica.peers)
+        # Rounds leap with each batch of a far one: who is told late would be a window behind.
+        self._outbound.holds = not self.replica.peers.far
+
+    @property
+    def straggles(self) -> dict[str, bool]:
+        """For which reasons this member is not waited for."""
+        return self._stragglers.reasons(self._hello, self.replica.peers)
 
     def _has_parts(self, now: float) -> bool:
         """Whether there is work of which each look does a part."""

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from math import inf
 from pathlib import Path
+from time import thread_time
 from typing import TypeVar
 
 from racos.core.engine import LANES
@@ -74,6 +75,7 @@ from racos.node.log.cleaner import Space
 from racos.node.monitoring import statistics
 from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
 from racos.node.monitoring.statistics import Statistics
+from racos.node.pauses import Pauses
 from racos.node.peers.wire import Hello, WireError
 from racos.node.ports import Options, World
 from racos.node.requests.batcher import Limits, Replies, Reply
@@ -142,6 +144,7 @@ class Node:
         self._timer: asyncio.TimerHandle | None = None
         self._quiet_ticks = 0
         self._rests = False
+        self._pauses = Pauses()
         self._room_bytes = 0.0  # as `has_room` has found it; only a turn or time changes that
         self._lock = DirectoryLock(config.data_dir)
         self._data = DataDir(config, identity, disk)
@@ -230,6 +233,7 @@ class Node:
             can_spare=self._can_spare,
             sync_seconds=self.flusher.least_seconds,
             round_trips=self.mesh.round_trips,
+            pause_seconds=lambda: self._pauses.seconds,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:
@@ -601,9 +605,10 @@ class Node:
         self._pass_time()
 
     def _pass_time(self) -> None:
+        now = self._loop.time()
+        self._pauses.came(now, thread_time())
         self._quiet_ticks += 1
         self._set_timer(rests=self._quiet_ticks > QUIET_TICKS and self.driver.rests)
-        now = self._loop.time()
         try:
             self._watch_room(now)
         except OSError as error:  # writes to open files may still succeed, and be lost
@@ -617,8 +622,9 @@ class Node:
         if self._timer is not None:
             self._timer.cancel()
         self._rests = rests
-        rest = max(TIMER_SECONDS, REST_SHARE * self.config.suspect_after)
-        self._timer = self._loop.call_later(rest if rests else TIMER_SECONDS, self._on_timer)
+        delay = max(TIMER_SECONDS, REST_SHARE * self.config.suspect_after * rests)
+        self._timer = self._loop.call_later(delay, self._on_timer)
+        self._pauses.expect(self._loop.time() + delay, thread_time())
 
     def _watch_room(self, now: float) -> None:
         room, index = self._data.room, self._data.index

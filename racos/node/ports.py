@@ -52,6 +52,7 @@ class World(NamedTuple):
     can_spare: Callable[[int], bool] = lambda _bytes: True  # of quota and disk
     sync_seconds: Callable[[], float] = lambda: 0.0  # the least that one has taken lately
     round_trips: Callable[[], Mapping[int, float]] = dict  # likewise, by peer
+    pause_seconds: Callable[[], float] = lambda: 0.0  # if it stands still again and again
 
 
 class Options(NamedTuple):

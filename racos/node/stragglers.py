@@ -1,16 +1,17 @@
-"""Who is so much slower than the others, by its disk or its distance, that nobody waits for it.
+"""Who is so much slower than the others that nobody waits for it: by its disk, by its distance, or
+as it stands still again and again.
 
-Each member says in its Hello how long its syncs take, and a round trip to the nearest quorum. The
-time until its promises arrive would not do: that is long, too, where it is busy for a moment, or
-holds back what nobody waits for. Safety does not depend on any of it: the others vote without that
-member, and hold its fragments, too.
+Each member says in its Hello how long its syncs take, a round trip to the nearest quorum, and its
+pauses. The time until its promises arrive would not do: that is long, too, where it is busy for a
+moment, or holds back what nobody waits for. Safety does not depend on any of it: the others vote
+without that member, and hold its fragments, too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 from racos.core.peers import Peers
 from racos.core.settings import Settings
@@ -27,45 +28,80 @@ _ROUND_MICROS: Final = 1000
 _AHEAD_SHARE: Final = 3 / 8  # of the window, at most: two batches of its own have to fit in
 
 
+class Writes(NamedTuple):
+    """Commands so far."""
+
+    own: int  # proposed by this member
+    applied: int  # of all members
+
+
 class Stragglers:
     """One per driver."""
 
-    __slots__ = ("_measured_at", "_settings", "_trips", "_world")
+    __slots__ = ("_has_most_writes", "_measured_at", "_settings", "_trips", "_world", "_writes")
 
     def __init__(self, settings: Settings, world: World) -> None:
         self._settings = settings
         self._world = world
         self._trips: Mapping[int, float] = {}
         self._measured_at = -inf
+        self._writes: Writes | None = None  # then
+        self._has_most_writes = False
 
-    def own(self, hello: Hello, live: int, now: float) -> Hello:
+    def own(self, hello: Hello, live: int, writes: Writes, now: float) -> Hello:
         """With this member's times as they are now."""
         if now - self._measured_at >= MEASURE_SECONDS:
-            self._trips, self._measured_at = self._world.round_trips(), now
+            before = self._writes or writes
+            if applied := writes.applied - before.applied:
+                self._has_most_writes = 2 * (writes.own - before.own) > applied
+            self._trips, self._writes, self._measured_at = self._world.round_trips(), writes, now
         trips = sorted([0.0, *[trip for lane, trip in self._trips.items() if live >> lane & 1]])
         answers, trip = self._settings.quorum.answers, 0
         if len(trips) >= answers:
             trip = max(1, to_say(trips[answers - 1], hello.trip_micros))
         sync = to_say(self._world.sync_seconds(), hello.sync_micros)
-        return hello._replace(sync_micros=sync, trip_micros=trip)
+        # Its own writes wait for its pauses anyway, and votes would cost it more of its CPU.
+        seconds = 0.0 if self._has_most_writes else self._world.pause_seconds()
+        pause = to_say(seconds, hello.pause_micros)
+        return hello._replace(sync_micros=sync, trip_micros=trip, pause_micros=pause)
 
     def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:
         """Tell `peers` who they are; `hellos` has this member's, too."""
         me, answers = self._settings.lane, self._settings.quorum.answers
         syncs = {lane: hello.sync_micros for lane, hello in hellos.items() if live >> lane & 1}
-        trips = {lane: hellos[lane].trip_micros for lane in syncs}
+        trips = {lane: hellos[lane].trip_micros + hellos[lane].pause_micros for lane in syncs}
+        are_known = all(hellos[lane].trip_micros for lane in syncs)
         slow = slower(syncs, answers, peers.trips.longest)
-        far = slower(trips, answers) if all(trips.values()) else 0  # 0: it is not known
+        far = slower(trips, answers) if are_known else 0
         if (slow ^ peers.slower) >> me & 1:
             event = "disk.slower" if slow >> me & 1 else "disk.waited_for"
             self._world.report(f"{event} sync_ms={syncs[me] / 1000:g}")
         if (far ^ peers.far) >> me & 1:
-            event = "member.far" if far >> me & 1 else "member.waited_for"
-            self._world.report(f"{event} round_trip_ms={trips[me] // 1000}")
+            own = hellos[me]
+            if not far >> me & 1:
+                self._world.report(f"member.waited_for round_trip_ms={own.trip_micros // 1000}")
+            elif _is_by_pauses(own):
+                self._world.report(f"member.paused pause_ms={own.pause_micros // 1000}")
+            else:
+                self._world.report(f"member.far round_trip_ms={own.trip_micros // 1000}")
         peers.slower, peers.far, peers.ahead = slow, far, 0
         if far >> me & 1:
             most = int(_AHEAD_SHARE * self._settings.rounds_max)
             peers.ahead = min(trips[me] // _ROUND_MICROS, most)
+
+    def reasons(self, own: Hello | None, peers: Peers) -> dict[str, bool]:
+        """For which of them this member is not waited for."""
+        me = self._settings.lane
+        is_far, is_paused = bool(peers.far >> me & 1), own is not None and _is_by_pauses(own)
+        return {
+            "disk": bool(peers.slower >> me & 1),
+            "distance": is_far and not is_paused,
+            "pauses": is_far and is_paused,
+        }
+
+
+def _is_by_pauses(hello: Hello) -> bool:
+    return hello.pause_micros > hello.trip_micros
 
 
 def to_say(seconds: float, said: int) -> int:

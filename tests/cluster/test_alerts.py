@@ -54,9 +54,10 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
     found = []
     for name, value in {**WELL, **changed}.items():
         labels = f'job="racos",instance="{member}"'
-        bucket = f',le="{name.partition(" ")[2]}"' if " " in name else ""
+        label = "le" if name.startswith(SYNCS) else "reason"
+        more = f',{label}="{name.partition(" ")[2]}"' if " " in name else ""
         values = value if " " in value or "x" in value else f"{value}x{MINUTES}"
-        found.append({"series": f"{name.split()[0]}{{{labels}{bucket}}}", "values": values})
+        found.append({"series": f"{name.split()[0]}{{{labels}{more}}}", "values": values})
     return found
 
 
@@ -99,6 +100,9 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
             ["RacosSlowDisk"],
             id="slow disk",
         ),
+        pytest.param({"n1": {"racos_disk_stalled": "1"}}, ["RacosDiskHangs"], id="disk hangs"),
+        pytest.param({"n1": {"racos_straggler pauses": "1"}}, ["RacosStraggler"], id="CPU limit"),
+        pytest.param({"n1": {"racos_straggler distance": "1"}}, [], id="far"),
         pytest.param(
             {"n1": {"process_open_fds": "900"}}, ["RacosFewDescriptors"], id="descriptors"
         ),

@@ -28,7 +28,7 @@ etcd_disk_wal_fsync_duration_seconds_bucket{{le="+Inf"}} {puts}
 
 
 @contextmanager
-def member(**figures: int) -> Iterator[str]:
+def member(more: str = "", **figures: int) -> Iterator[str]:
     """A server with these figures, and a thousand more puts at each look."""
 
     class Answer(BaseHTTPRequestHandler):
@@ -37,7 +37,7 @@ def member(**figures: int) -> Iterator[str]:
         def do_GET(self) -> None:
             assert self.path == "/metrics"
             type(self).puts += 1000
-            body = FIGURES.format(puts=self.puts, **figures).encode()
+            body = (FIGURES.format(puts=self.puts, **figures) + more).encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
@@ -75,6 +75,22 @@ def test_rates_states_and_alarms(capsys: pytest.CaptureFixture[str]) -> None:
         table = capsys.readouterr().out
         assert "no majority" in table
         assert "2 alarms: `etcdctl alarm list` names them" in table
+
+
+@pytest.mark.parametrize(
+    ("line", "state"),
+    [
+        ('racos_straggler{reason="disk"} 1.0', "slow disk"),
+        ('racos_straggler{reason="pauses"} 1.0', "short of CPU"),
+        ('racos_straggler{reason="distance"} 1.0', "far"),
+        ('racos_straggler{reason="distance"} 0.0', "ok"),
+        ("racos_disk_stalled 1.0", "disk hangs"),
+    ],
+)
+def test_why_a_member_is_not_waited_for(capsys, line, state):
+    with member(f"{line}\n", leader=1, revision=1, alarms=0) as one:
+        assert run(["top", f"--endpoints={one},{one}", "--interval=0.1", "--output=json"]) == 0
+    assert {row["state"] for row in json.loads(capsys.readouterr().out)} == {state}
 
 
 def test_nobody_named(capsys: pytest.CaptureFixture[str]) -> None:

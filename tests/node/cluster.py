@@ -144,6 +144,10 @@ class Cluster:
         """As that node's kernel would know them."""
         return {other: 2 * self.delay for other in range(self.quorum.total) if other != lane}
 
+    def pause_seconds(self, _lane: int) -> float:
+        """As that node would have found them."""
+        return 0.0
+
     def post(self, entry: Frame) -> None:
         self.bytes_to[entry[1]] += len(entry[2]) + sum(map(len, entry[3]))
         if self.delay:
@@ -232,6 +236,7 @@ class Cluster:
                 report=self.reports.append,
                 sync_seconds=lambda: port.seconds,
                 round_trips=lambda: self.round_trips(lane),
+                pause_seconds=lambda: self.pause_seconds(lane),
             ),
             self.options._replace(member_id=self.member_ids[lane]),
             Hello(f"n{lane}", (f"http://{lane}",)),

@@ -57,6 +57,7 @@ def test_only_its_own_clients_wait_for_the_way(total, size, lanes):
     for lane, times in cluster.load(1.0, lanes, size).items():
         assert sum(times) / len(times) < 1.5 * STEP + 2.5 * ONE_WAY * (lane == FAR), lane
     assert cluster.reports == ["member.far round_trip_ms=40"]
+    assert cluster.driver(FAR).straggles == {"disk": False, "distance": True, "pauses": False}
 
 
 def test_it_passes_over_the_rounds_behind_its_own_batch_before_the_next_tick():

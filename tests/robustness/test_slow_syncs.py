@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 SLOW, OTHERS = "n2", ("n1", "n3")
 WRITES = Mix(gets=0.1, swaps=0.1, deletes=0, sizes=(32, 5000))
 MEAN_MS_MAX = 25.0
+STRAGGLES = 'racos_straggler{reason="disk"}'
 
 
 async def test_the_others_go_on_at_their_own_pace() -> None:
@@ -36,8 +37,13 @@ async def test_the_others_go_on_at_their_own_pace() -> None:
                 await load.more_puts(120, OTHERS, PATIENCE)
                 times = [each.end - each.begin for each in load.operations[first:] if each.end]
                 means[seconds] = statistics.mean(times) / 1e6
+                if seconds == 0.05:
+                    await asyncio.to_thread(
+                        wait_until, lambda: cluster.figure(SLOW, STRAGGLES), "its word of that"
+                    )
         assert all(each.outcome is Outcome.OK for each in load.operations)
         await asyncio.to_thread(wait_until, lambda: not cluster.is_ready(SLOW), "not ready")
+        assert cluster.figure(SLOW, "racos_disk_stalled") == 1
         assert "disk.stalled" in cluster.log_path(SLOW).read_text()
         late.write_text("0")
         async with Load(endpoints(cluster), mix=WRITES, operations=load.operations) as later:

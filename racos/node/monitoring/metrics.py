@@ -7,7 +7,7 @@ Collected when somebody asks, never on the way of a request.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -43,6 +43,7 @@ class NodeCollector(Collector):
             decisions.add_metric([kind], count)
         yield decisions
         yield self._networks()
+        yield _of_straggling(figures.straggles)
         voters = self._node.identity.members[: figures.voters]
         yield _of_lanes([member.name for member in voters], figures.lanes_off)
         yield from _of_fragments(figures.fragments)
@@ -71,6 +72,10 @@ class NodeCollector(Collector):
             "racos_disk_short": (
                 "Whether that is so little that nothing new is taken (NOSPACE).",
                 int(figures.room.is_short),
+            ),
+            "racos_disk_stalled": (
+                "Whether a sync does not end, so that this member takes no part.",
+                int(figures.is_stalled),
             ),
             "racos_ballast_bytes": (
                 "Put by for deletes and promises on a full disk.",
@@ -132,6 +137,17 @@ def _counters(figures: Statistics) -> Iterator[Metric]:
     }
     for name, (text, value) in counters.items():
         yield CounterMetricFamily(name, text, value)
+
+
+def _of_straggling(reasons: Mapping[str, bool]) -> Metric:
+    family = GaugeMetricFamily(
+        "racos_straggler",
+        "Whether this member is so much slower than the others that they do not wait for it.",
+        labels=["reason"],
+    )
+    for reason, holds in reasons.items():
+        family.add_metric([reason], holds)
+    return family
 
 
 def _of_lanes(names: Sequence[str], off: int) -> Metric:

@@ -49,6 +49,8 @@ class Statistics(NamedTuple):
     reads_locally: bool  # linearizable reads ask nobody just now
     questions_spared: int  # by such reads; those that come together would share one
     batches_held_up: int  # by the network
+    straggles: dict[str, bool]  # for which reasons it is not waited for
+    is_stalled: bool  # a sync does not end
 
 
 def collect(
@@ -90,4 +92,6 @@ def collect(
         reads_locally=read_leases is not None and read_leases.all_run,
         questions_spared=read_leases.local_reads if read_leases is not None else 0,
         batches_held_up=driver.batcher.throttle.held,
+        straggles=driver.straggles,
+        is_stalled=driver.stall.is_on,
     )

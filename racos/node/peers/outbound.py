@@ -43,6 +43,7 @@ class Outbound:
         "_reading_short",
         "_told",
         "due",
+        "holds",
     )
 
     def __init__(self, total: int, link: Link, data: int) -> None:
@@ -61,6 +62,7 @@ class Outbound:
         self._reading_short = 0  # likewise of those that read shorthand
         self._is_short = False  # frames are written so, as all who are connected do
         self.due = inf  # when to call `hurry`
+        self.holds = True  # whether anything is held back at all
 
     def awaits(self, lane: int, position: int) -> None:
         """That replica waits for everything up to this position."""
@@ -157,7 +159,7 @@ class Outbound:
             if not connected >> peer & 1 or not (common or more):
                 continue
             waits = awaits[peer] >= told[peer] or (self._listening | self._reading) >> peer & 1
-            if patient and not (more or waits):
+            if patient and not (more or waits) and self.holds:
                 if not self._held:
                     self.due = now + HOLD_SECONDS
                 self._held[peer] = self._held.get(peer, b"") + shared + rest

@@ -76,8 +76,9 @@ class Hello(NamedTuple):
     member_id: int = 0  # whose directory that is
     life: int = 0  # what a `Relayed` has to name; 0 where none is taken
     pairs: bool = True  # it knows how a cluster comes to have two votes, and one again
-    sync_micros: int = 0  # these two: see racos.node.stragglers
+    sync_micros: int = 0  # these three: see racos.node.stragglers
     trip_micros: int = 0
+    pause_micros: int = 0
 
 
 class Behind(NamedTuple):
@@ -303,6 +304,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.life = hello.life
     frame.hello.pairs = hello.pairs
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
+    frame.hello.pause_micros = hello.pause_micros
     frame.hello.SetInParent()
 
 
@@ -578,7 +580,7 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     name, urls = hello.name, tuple(hello.client_urls)
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
-    times = hello.sync_micros, hello.trip_micros
+    times = hello.sync_micros, hello.trip_micros, hello.pause_micros
     return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times)]
 
 

@@ -59,10 +59,12 @@ class Pacing:
         "_round_since",
         "_seconds",
         "_since",
+        "proposed_commands",
     )
 
     def __init__(self, patience: Patience) -> None:
         self._patience = patience
+        self.proposed_commands = 0
         self._commands = 0.0  # in a batch
         self._expected = 0  # so many commands wait when all answered clients are back
         self._reads = 0.0  # of this member's clients, for each batch
@@ -96,6 +98,7 @@ class Pacing:
 
     def proposed(self, round_: int, commands: int, now: float) -> None:
         self._note_round(round_, now)
+        self.proposed_commands += commands
         self._commands += _SMOOTHING * (commands - self._commands)
         self._reads *= 1 - _SMOOTHING
         self._passed_round = round_

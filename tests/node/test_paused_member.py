@@ -1,0 +1,116 @@
+"""One member stands still again and again, as under a CPU limit: the others do not wait for it."""
+
+import pytest
+
+from racos.mvcc.command import Put
+from racos.node.pauses import Pauses
+from tests.node.test_far_member import STEP, Stretched
+
+PAUSED, PAUSE, PERIOD = 1, 0.06, 0.1
+
+
+class Throttled(Stretched):
+    def __init__(self, total=3, throttled=(PAUSED,)):
+        self.throttled = throttled
+        super().__init__(total, far=())
+
+    def pause_seconds(self, lane):
+        return PAUSE * (lane in self.throttled)
+
+    def step(self):
+        self.paused = set(self.throttled) if self.now % PERIOD < PAUSE else set()
+        return super().step()
+
+    def reasons(self):
+        straggles = [self.driver(lane).straggles for lane in self.alive()]
+        return [[reason for reason, holds in each.items() if holds] for each in straggles]
+
+
+@pytest.mark.parametrize(("total", "size"), [(3, 10), (3, 1000), (5, 1000)])
+@pytest.mark.parametrize("lanes", [(0,), (0, PAUSED, 2)])
+def test_only_its_own_clients_wait_for_its_pauses(total, size, lanes):
+    cluster = Throttled(total)
+    cluster.load(0.1, lanes, size)
+    for lane, times in cluster.load(0.5, lanes, size).items():
+        assert max(times) < 3 * STEP + PERIOD * (lane == PAUSED), lane
+    assert cluster.reports == ["member.paused pause_ms=60"]
+    assert cluster.reasons() == [["pauses"] * (lane == PAUSED) for lane in range(total)]
+
+
+def test_the_rounds_behind_its_own_batch_are_passed_over_in_the_same_frame():
+    cluster = Throttled()
+    cluster.run(PERIOD, until=lambda: not cluster.paused)
+    cluster.submit(PAUSED, Put(b"k", b"1"))
+    cluster.driver(PAUSED).turn()  # and it stands still before its sync
+    cluster.paused = {PAUSED}
+    outcomes = []
+    for _ in range(10):
+        outcomes.append(cluster.submit(0, Put(b"k", b"2")))
+        for _ in range(10):
+            Stretched.step(cluster)
+    assert all(outcome.done() for outcome in outcomes)
+
+
+def test_it_is_waited_for_while_most_writes_are_its_own():
+    """Votes would take more of the little CPU that it has."""
+    cluster = Throttled()
+    cluster.load(2.2, (PAUSED,))
+    counted = cluster.driver(PAUSED).replica.agreement.statistics
+    voted = counted["voted_one"]
+    cluster.load(0.5, (PAUSED,))
+    assert counted["voted_one"] == voted
+    assert cluster.reasons() == [[], [], []]
+    cluster.load(1.0, (0,))
+    cluster.run(1.0)
+    assert cluster.reasons() == [[], ["pauses"], []]
+
+
+def test_it_is_waited_for_when_that_is_over():
+    cluster = Throttled()
+    cluster.throttled = ()
+    cluster.run(0.3)
+    assert cluster.reports == ["member.paused pause_ms=60", "member.waited_for round_trip_ms=0"]
+    assert not any(cluster.driver(lane).replica.peers.far for lane in range(3))
+
+
+def test_where_a_quorum_has_pauses_all_are_waited_for():
+    cluster = Throttled(throttled=(0, 1))
+    assert cluster.load(0.5, (2,))[2]
+    assert cluster.reports == []
+
+
+def test_it_counts_when_another_one_dies():
+    cluster = Throttled()
+    cluster.load(0.3, (0, 2), 1000)
+    cluster.crash(2)
+    assert len(cluster.load(1.5, (0,), 1000)[0]) > 5
+    assert cluster.value(0, b"k2") == bytes(1000)
+
+
+def noted(timers):
+    """`Pauses.seconds` after each of these timers of 50 ms: how late it was, and the work in it."""
+    pauses, now, cpu, found = Pauses(), 0.0, 0.0, []
+    for late, work in timers:
+        pauses.expect(now + 0.05, cpu)
+        now, cpu = now + 0.05 + late, cpu + work
+        pauses.came(now, cpu)
+        found.append(round(pauses.seconds, 3))
+    return found
+
+
+def test_pauses_count_once_they_come_often_and_until_they_have_nearly_ended():
+    found = noted([(0.04, 0.005)] * 8 + [(0, 0)] * 45)
+    assert found[:6] == [0] * 5 + [0.04]
+    assert (found[40], found[-1]) == (0.04, 0)
+
+
+@pytest.mark.parametrize(
+    "timers",
+    [
+        pytest.param([(0.2, 0.19)] * 20, id="own work"),
+        pytest.param([(0.01, 0)] * 100, id="short"),
+        pytest.param([(0.1, 0), *[(0, 0)] * 10] * 20, id="now and then"),
+    ],
+)
+def test_what_is_no_reason(timers):
+    assert not any(noted(timers))
