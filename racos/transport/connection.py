@@ -50,6 +50,10 @@ _UNACKNOWLEDGED_MS_OF_TWO = (1000, 2000)
 _KEEPALIVE_IDLE_SECONDS = 2
 _KEEPALIVE_INTERVAL_SECONDS = 1
 _KEEPALIVE_PROBES = 3
+# Beyond a round trip, until a lost packet is sent again. Every round needs a word of every member,
+# so all wait for that: by Linux's default for 200 ms.
+_RESEND_MICROS_MIN = 20_000
+_TCP_RTO_MIN_US, _TCP_DELACK_MAX_US = 45, 46
 # Of Linux's struct tcp_info: rtt and min_rtt, in microseconds; snd_mss, unacked, notsent_bytes
 # and snd_wnd.
 _INFO_RTT = Struct("=68xI")
@@ -299,3 +303,6 @@ def _tune(sock: socket.socket) -> None:
     )
     for level, name, value in options:
         sock.setsockopt(level, name, value)
+    with suppress(OSError):  # before Linux 6.15
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_DELACK_MAX_US, _RESEND_MICROS_MIN // 2)
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_RTO_MIN_US, _RESEND_MICROS_MIN)

@@ -1,8 +1,9 @@
-"""A cable that takes time, for kernels that cannot delay packets themselves: frames are read from
-one device, and later written to another. Unlike behind a proxy, TCP sees the distance."""
+"""A cable that takes time, or loses frames, for kernels that cannot do so themselves: frames are
+read from one device, and later written to another. Unlike behind a proxy, TCP sees that."""
 
 from __future__ import annotations
 
+import random
 import select
 import socket
 import threading
@@ -30,6 +31,8 @@ class LongWire:
     def __init__(self, one: socket.socket, other: socket.socket, seconds: float) -> None:
         self._opposite = {one: other, other: one}
         self._seconds = seconds
+        self.loss = 0.0  # the share of frames
+        self._source = random.Random(1)
         self._is_closed = False
         self._thread = threading.Thread(target=self._carry, name="wire", daemon=True)
         self._thread.start()
@@ -43,7 +46,8 @@ class LongWire:
                 under_way.append((arrival, self._opposite[end], end.recv(_FRAME_BYTES_MAX)))
             while under_way and under_way[0][0] <= time.monotonic():
                 _, end, frame = under_way.popleft()
-                end.send(frame)
+                if self._source.random() >= self.loss:
+                    end.send(frame)
 
     def close(self) -> None:
         self._is_closed = True

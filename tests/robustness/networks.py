@@ -103,7 +103,7 @@ class NetworkedCluster(LocalCluster):
     def mend(self, network: int) -> None:
         self._set_ports(network, f"master br{network}")
 
-    def move_away(self, name: str, seconds: float) -> None:
+    def move_away(self, name: str, seconds: float) -> LongWire:
         """Its frames in the first network take so long, each way."""
         assert self._switch is not None
         port = f"p0x{self.names.index(name) + 1}"
@@ -117,6 +117,7 @@ class NetworkedCluster(LocalCluster):
             self.close()
             pytest.skip(f"no sockets for whole frames: {error}")
         self._wires.append(LongWire(*ends, seconds))
+        return self._wires[-1]
 
     def narrow(self, megabits: int) -> None:
         """Each member sends no more than that in a second, and gets no more."""

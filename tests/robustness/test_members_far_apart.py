@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import platform
+import re
 import statistics
 import time
 
@@ -58,3 +60,19 @@ async def test_one_far_member_does_not_set_the_pace_of_two_near_ones() -> None:
     assert min(took["n3"]) >= DELAY / 2, "the wire takes no time"
     for name in ("n1", "n2"):
         assert_time(statistics.median(took[name]), DELAY / 4, f"a call to {name}, seconds")
+
+
+async def test_packets_that_one_member_loses_are_soon_sent_again() -> None:
+    cluster = NetworkedCluster(3, 1)
+    wire = cluster.move_away("n3", 0.0)
+    with cluster:
+        wire.loss = 0.05
+        async with Load(endpoints(cluster), per_member=1, pace=0) as load:
+            await load.more_puts(200, cluster.names, PATIENCE)
+        wire.loss = 0.0
+        await assert_sound(cluster, load.operations)
+    assert all(each.outcome is Outcome.OK for each in load.operations)
+    took = sorted((each.end - each.begin) / 1e9 for each in load.operations)
+    print(f"{len(took)} calls, 99 % within {took[-len(took) // 100]:.3f} s")
+    if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) >= (6, 15):
+        assert_time(took[-len(took) // 100], 0.1, "all but the slowest of 100 calls, seconds")
