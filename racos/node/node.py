@@ -75,7 +75,7 @@ from racos.node.log.cleaner import Space
 from racos.node.monitoring import statistics
 from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
 from racos.node.monitoring.statistics import Statistics
-from racos.node.pauses import Pauses
+from racos.node.pauses import LateTimer
 from racos.node.peers.wire import Hello, WireError
 from racos.node.ports import Options, World
 from racos.node.requests.batcher import Limits, Replies, Reply
@@ -144,7 +144,7 @@ class Node:
         self._timer: asyncio.TimerHandle | None = None
         self._quiet_ticks = 0
         self._rests = False
-        self._pauses = Pauses()
+        self._late = LateTimer()
         self._room_bytes = 0.0  # as `has_room` has found it; only a turn or time changes that
         self._lock = DirectoryLock(config.data_dir)
         self._data = DataDir(config, identity, disk)
@@ -233,7 +233,8 @@ class Node:
             can_spare=self._can_spare,
             sync_seconds=self.flusher.least_seconds,
             round_trips=self.mesh.round_trips,
-            pause_seconds=lambda: self._pauses.seconds,
+            pause_seconds=self._late.pauses.usual,
+            long_sync_seconds=self.flusher.long_syncs.usual,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:
@@ -606,7 +607,7 @@ class Node:
 
     def _pass_time(self) -> None:
         now = self._loop.time()
-        self._pauses.came(now, thread_time())
+        self._late.came(now, thread_time() + self.flusher.seconds_in_place)
         self._quiet_ticks += 1
         self._set_timer(rests=self._quiet_ticks > QUIET_TICKS and self.driver.rests)
         try:
@@ -624,7 +625,7 @@ class Node:
         self._rests = rests
         delay = max(TIMER_SECONDS, REST_SHARE * self.config.suspect_after * rests)
         self._timer = self._loop.call_later(delay, self._on_timer)
-        self._pauses.expect(self._loop.time() + delay, thread_time())
+        self._late.expect(self._loop.time() + delay, thread_time() + self.flusher.seconds_in_place)
 
     def _watch_room(self, now: float) -> None:
         room, index = self._data.room, self._data.index

@@ -1,41 +1,54 @@
-"""Whether this process stands still again and again: it has used up its CPU limit, or its machine
-has too much to do. That shows as timers which are late by more than its own work explains.
+"""Whether a member is held up again and again, for moments: by a CPU limit, a machine with too much
+to do, or a disk on which some syncs take far longer than the rest. All times are in seconds.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from math import inf
 from statistics import median
 from typing import Final
 
 PAUSE_SECONDS_MIN: Final = 0.015  # the others can wait out what is shorter
 LATELY_SECONDS: Final = 2.0
-_BEGIN: Final = 6  # pauses lately; a few are hiccups, over before anybody could act on them
-_GO_ON: Final = 2
+_BEGIN: Final = 6  # pauses lately; fewer are over before anybody could act on them
+_KEPT: Final = 32
 
 
 class Pauses:
-    """Fed by one timer: `expect` when it is set, `came` when it fires. `cpu` is the time that the
-    loop's thread has worked; all in seconds."""
+    """Those of one cause. Another thread may `note` them."""
 
-    __slots__ = ("_cpu", "_due", "_lately", "seconds")
+    __slots__ = ("_last", "_recur")
 
     def __init__(self) -> None:
-        self._due = float("inf")
-        self._cpu = 0.0
-        self._lately: deque[tuple[float, float]] = deque()  # when each ended, and how long it was
-        self.seconds = 0.0  # how long they usually are; 0 unless they come again and again
+        self._last: deque[tuple[float, float]] = deque(maxlen=_KEPT)  # end and length
+        self._recur = False
 
-    def expect(self, due: float, cpu: float) -> None:
-        self._due, self._cpu = due, cpu
+    def note(self, now: float, seconds: float, explained: float) -> None:
+        """Something took so long, of which a part is no pause."""
+        if seconds - explained >= PAUSE_SECONDS_MIN:
+            self._last.append((now, seconds))
 
-    def came(self, now: float, cpu: float) -> None:
-        lately, late = self._lately, now - self._due
-        if late - (cpu - self._cpu) >= PAUSE_SECONDS_MIN:
-            lately.append((now, late))
-        if not lately:
-            return
-        while lately and lately[0][0] < now - LATELY_SECONDS:
-            lately.popleft()
-        is_often = len(lately) >= (_GO_ON if self.seconds else _BEGIN)
-        self.seconds = median([seconds for _, seconds in lately]) if is_often else 0.0
+    def usual(self, now: float) -> float:
+        """How long they are; 0 unless they come again and again."""
+        lately = [seconds for end, seconds in list(self._last) if end >= now - LATELY_SECONDS]
+        self._recur = len(lately) >= (1 if self._recur else _BEGIN)
+        return median(lately) if self._recur else 0.0
+
+
+class LateTimer:
+    """Finds the pauses of the process by one timer, which is late by more than its thread has
+    `worked` meanwhile."""
+
+    __slots__ = ("_due", "_worked", "pauses")
+
+    def __init__(self) -> None:
+        self._due = inf
+        self._worked = 0.0
+        self.pauses = Pauses()
+
+    def expect(self, due: float, worked: float) -> None:
+        self._due, self._worked = due, worked
+
+    def came(self, now: float, worked: float) -> None:
+        self.pauses.note(now, now - self._due, worked - self._worked)

@@ -52,7 +52,9 @@ class World(NamedTuple):
     can_spare: Callable[[int], bool] = lambda _bytes: True  # of quota and disk
     sync_seconds: Callable[[], float] = lambda: 0.0  # the least that one has taken lately
     round_trips: Callable[[], Mapping[int, float]] = dict  # likewise, by peer
-    pause_seconds: Callable[[], float] = lambda: 0.0  # if it stands still again and again
+    # As of now, if they come again and again: pauses of the process, and syncs far above the least.
+    pause_seconds: Callable[[float], float] = lambda _now: 0.0
+    long_sync_seconds: Callable[[float], float] = lambda _now: 0.0
 
 
 class Options(NamedTuple):

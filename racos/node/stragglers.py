@@ -38,7 +38,15 @@ class Writes(NamedTuple):
 class Stragglers:
     """One per driver."""
 
-    __slots__ = ("_has_most_writes", "_measured_at", "_settings", "_trips", "_world", "_writes")
+    __slots__ = (
+        "_has_most_writes",
+        "_is_the_disk",
+        "_measured_at",
+        "_settings",
+        "_trips",
+        "_world",
+        "_writes",
+    )
 
     def __init__(self, settings: Settings, world: World) -> None:
         self._settings = settings
@@ -47,6 +55,7 @@ class Stragglers:
         self._measured_at = -inf
         self._writes: Writes | None = None  # then
         self._has_most_writes = False
+        self._is_the_disk = False  # that its pauses come from
 
     def own(self, hello: Hello, live: int, writes: Writes, now: float) -> Hello:
         """With this member's times as they are now."""
@@ -61,8 +70,9 @@ class Stragglers:
             trip = max(1, to_say(trips[answers - 1], hello.trip_micros))
         sync = to_say(self._world.sync_seconds(), hello.sync_micros)
         # Its own writes wait for its pauses anyway, and votes would cost it more of its CPU.
-        seconds = 0.0 if self._has_most_writes else self._world.pause_seconds()
-        pause = to_say(seconds, hello.pause_micros)
+        stood, synced = self._world.pause_seconds(now), self._world.long_sync_seconds(now)
+        pause = to_say(0.0 if self._has_most_writes else max(stood, synced), hello.pause_micros)
+        self._is_the_disk = synced > stood
         return hello._replace(sync_micros=sync, trip_micros=trip, pause_micros=pause)
 
     def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:
@@ -80,8 +90,9 @@ class Stragglers:
             own = hellos[me]
             if not far >> me & 1:
                 self._world.report(f"member.waited_for round_trip_ms={own.trip_micros // 1000}")
-            elif _is_by_pauses(own):
-                self._world.report(f"member.paused pause_ms={own.pause_micros // 1000}")
+            elif own.pause_micros > own.trip_micros:
+                event = "disk.uneven sync_ms" if self._is_the_disk else "member.paused pause_ms"
+                self._world.report(f"{event}={own.pause_micros // 1000}")
             else:
                 self._world.report(f"member.far round_trip_ms={own.trip_micros // 1000}")
         peers.slower, peers.far, peers.ahead = slow, far, 0
@@ -92,16 +103,11 @@ class Stragglers:
     def reasons(self, own: Hello | None, peers: Peers) -> dict[str, bool]:
         """For which of them this member is not waited for."""
         me = self._settings.lane
-        is_far, is_paused = bool(peers.far >> me & 1), own is not None and _is_by_pauses(own)
-        return {
-            "disk": bool(peers.slower >> me & 1),
-            "distance": is_far and not is_paused,
-            "pauses": is_far and is_paused,
-        }
-
-
-def _is_by_pauses(hello: Hello) -> bool:
-    return hello.pause_micros > hello.trip_micros
+        found = {"disk": bool(peers.slower >> me & 1), "distance": False, "pauses": False}
+        if own is not None and peers.far >> me & 1:
+            cause = "disk" if self._is_the_disk else "pauses"
+            found[cause if own.pause_micros > own.trip_micros else "distance"] = True
+        return found
 
 
 def to_say(seconds: float, said: int) -> int:

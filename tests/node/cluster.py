@@ -148,6 +148,9 @@ class Cluster:
         """As that node would have found them."""
         return 0.0
 
+    def long_sync_seconds(self, _lane: int) -> float:
+        return 0.0
+
     def post(self, entry: Frame) -> None:
         self.bytes_to[entry[1]] += len(entry[2]) + sum(map(len, entry[3]))
         if self.delay:
@@ -236,7 +239,8 @@ class Cluster:
                 report=self.reports.append,
                 sync_seconds=lambda: port.seconds,
                 round_trips=lambda: self.round_trips(lane),
-                pause_seconds=lambda: self.pause_seconds(lane),
+                pause_seconds=lambda _now: self.pause_seconds(lane),
+                long_sync_seconds=lambda _now: self.long_sync_seconds(lane),
             ),
             self.options._replace(member_id=self.member_ids[lane]),
             Hello(f"n{lane}", (f"http://{lane}",)),

@@ -117,6 +117,22 @@ async def test_a_disk_is_slow_once_many_small_syncs_in_a_row_are() -> None:
     owner.flusher.close()
 
 
+@pytest.mark.parametrize(
+    ("size", "in_place", "counts"),
+    [(100, True, True), (100, False, True), (IN_PLACE_BYTES_MAX + 1, False, False)],
+)
+async def test_small_syncs_that_are_long_now_and_then(monkeypatch, size, in_place, counts):
+    monkeypatch.setattr(module, "IN_PLACE_SECONDS_MAX", 9.0)
+    owner = Owner()
+    owner.flusher.has_other_work = lambda: not in_place
+    for seconds in (0.0, 0.02) * 6:
+        if not owner.start(Work(size, seconds=seconds)):
+            await owner.end()
+    assert (owner.flusher.long_syncs.usual(asyncio.get_running_loop().time()) >= 0.02) == counts
+    assert (owner.flusher.seconds_in_place >= 0.12) == in_place
+    owner.flusher.close()
+
+
 async def test_while_there_is_other_work_the_other_thread_syncs() -> None:
     owner, busy, idle = Owner(), Work(), Work()
     owner.flusher.has_other_work = lambda: True

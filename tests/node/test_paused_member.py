@@ -3,7 +3,7 @@
 import pytest
 
 from racos.mvcc.command import Put
-from racos.node.pauses import Pauses
+from racos.node.pauses import LateTimer
 from tests.node.test_far_member import STEP, Stretched
 
 PAUSED, PAUSE, PERIOD = 1, 0.06, 0.1
@@ -73,6 +73,16 @@ def test_it_is_waited_for_when_that_is_over():
     assert not any(cluster.driver(lane).replica.peers.far for lane in range(3))
 
 
+def test_syncs_that_are_long_now_and_then_count_as_pauses_but_the_disk_is_named():
+    class Uneven(Throttled):
+        def long_sync_seconds(self, lane):
+            return 0.08 * (lane == PAUSED)
+
+    cluster = Uneven()
+    assert cluster.reports == ["disk.uneven sync_ms=80"]
+    assert cluster.reasons() == [[], ["disk"], []]
+
+
 def test_where_a_quorum_has_pauses_all_are_waited_for():
     cluster = Throttled(throttled=(0, 1))
     assert cluster.load(0.5, (2,))[2]
@@ -88,17 +98,17 @@ def test_it_counts_when_another_one_dies():
 
 
 def noted(timers):
-    """`Pauses.seconds` after each of these timers of 50 ms: how late it was, and the work in it."""
-    pauses, now, cpu, found = Pauses(), 0.0, 0.0, []
+    """The usual pause after each of these timers of 50 ms: how late it was, and the work in it."""
+    timer, now, cpu, found = LateTimer(), 0.0, 0.0, []
     for late, work in timers:
-        pauses.expect(now + 0.05, cpu)
+        timer.expect(now + 0.05, cpu)
         now, cpu = now + 0.05 + late, cpu + work
-        pauses.came(now, cpu)
-        found.append(round(pauses.seconds, 3))
+        timer.came(now, cpu)
+        found.append(round(timer.pauses.usual(now), 3))
     return found
 
 
-def test_pauses_count_once_they_come_often_and_until_they_have_nearly_ended():
+def test_pauses_count_once_they_come_often_and_until_there_was_none_for_a_while():
     found = noted([(0.04, 0.005)] * 8 + [(0, 0)] * 45)
     assert found[:6] == [0] * 5 + [0.04]
     assert (found[40], found[-1]) == (0.04, 0)

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from queue import SimpleQueue
 
 from racos.histogram import Histogram
+from racos.node.pauses import PAUSE_SECONDS_MIN, Pauses
 from racos.storage.log import GroupCommit
 
 IN_PLACE_BYTES_MAX = 128 << 10
@@ -43,6 +44,8 @@ class LogFlusher:
         self._failed = failed
         self.has_other_work: Callable[[], bool] = lambda: False  # the loop, during a sync
         self.durations = Histogram(0.001, 14)  # noted by whoever runs the one commit in flight
+        self.long_syncs = Pauses()  # likewise
+        self.seconds_in_place = 0.0  # in all
         self._seconds = 0.0  # smoothed time of syncs in place
         self._slow_until = 0.0
         self._recent = deque([0.0] * RECENT, RECENT)  # seconds; whoever notes `durations` adds
@@ -77,12 +80,18 @@ class LogFlusher:
             return False
         took = time.perf_counter() - begun
         self.durations.note(took)
+        self.seconds_in_place += took
+        if took >= PAUSE_SECONDS_MIN:
+            self._note_long(took)
         self._recent.append(took)
         self._seconds += _SMOOTHING * (took - self._seconds)
         if self._seconds > IN_PLACE_SECONDS_MAX:
             self._slow_until = self._loop.time() + TRY_AGAIN_SECONDS
             self._seconds = IN_PLACE_SECONDS_MAX / 2
         return True
+
+    def _note_long(self, took: float) -> None:
+        self.long_syncs.note(self._loop.time(), took, 2 * self.least_seconds())
 
     def _run(self) -> None:
         while (commit := self._queue.get()) is not None:
@@ -95,6 +104,8 @@ class LogFlusher:
             took = time.perf_counter() - begun
             self.durations.note(took)
             is_small = commit.size <= IN_PLACE_BYTES_MAX
+            if is_small:
+                self._note_long(took)
             if is_small or took < self._recent[-1]:  # a large one is slow anywhere
                 self._recent.append(took)
             if self._recent[-1] > STILL_SLOW_SECONDS:
