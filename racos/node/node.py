@@ -75,7 +75,7 @@ from racos.node.log.cleaner import Space
 from racos.node.monitoring import statistics
 from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
 from racos.node.monitoring.statistics import Statistics
-from racos.node.pauses import LateTimer
+from racos.node.pauses import LateTimer, Work
 from racos.node.peers.wire import Hello, WireError
 from racos.node.ports import Options, World
 from racos.node.requests.batcher import Limits, Replies, Reply
@@ -607,7 +607,7 @@ class Node:
 
     def _pass_time(self) -> None:
         now = self._loop.time()
-        self._late.came(now, thread_time() + self.flusher.seconds_in_place)
+        self._late.came(now, self._work())
         self._quiet_ticks += 1
         self._set_timer(rests=self._quiet_ticks > QUIET_TICKS and self.driver.rests)
         try:
@@ -625,7 +625,10 @@ class Node:
         self._rests = rests
         delay = max(TIMER_SECONDS, REST_SHARE * self.config.suspect_after * rests)
         self._timer = self._loop.call_later(delay, self._on_timer)
-        self._late.expect(self._loop.time() + delay, thread_time() + self.flusher.seconds_in_place)
+        self._late.expect(self._loop.time() + delay, self._work())
+
+    def _work(self) -> Work:
+        return Work(thread_time(), self.flusher.seconds_in_place, self.flusher.large_commits)
 
     def _watch_room(self, now: float) -> None:
         room, index = self._data.room, self._data.index

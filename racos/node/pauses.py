@@ -1,5 +1,5 @@
-"""Whether a member is held up again and again, for moments: by a CPU limit, a machine with too much
-to do, or a disk on which some syncs take far longer than the rest. All times are in seconds.
+"""Whether a member is held up again and again, for moments: by a CPU limit, a busy machine, its
+readers, or a disk on which some syncs take far longer than the rest. All times are in seconds.
 """
 
 from __future__ import annotations
@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections import deque
 from math import inf
 from statistics import median
-from typing import Final
+from typing import Final, NamedTuple
 
 PAUSE_SECONDS_MIN: Final = 0.015  # the others can wait out what is shorter
 LATELY_SECONDS: Final = 2.0
@@ -36,19 +36,34 @@ class Pauses:
         return median(lately) if self._recur else 0.0
 
 
-class LateTimer:
-    """Finds the pauses of the process by one timer, which is late by more than its thread has
-    `worked` meanwhile."""
+class Work(NamedTuple):
+    """What the loop's thread has done so far."""
 
-    __slots__ = ("_due", "_worked", "pauses")
+    cpu: float = 0.0
+    syncs: float = 0.0  # in place
+    large_commits: int = 0
+
+
+class LateTimer:
+    """Finds the pauses of the process by one timer. To the others it is the same whether it stands
+    still or is busy with its readers. But large values keep all members busy alike, and to go on
+    without one would double their bytes."""
+
+    __slots__ = ("_due", "_large_at", "_work", "pauses")
 
     def __init__(self) -> None:
         self._due = inf
-        self._worked = 0.0
+        self._large_at = -inf
+        self._work = Work()
         self.pauses = Pauses()
 
-    def expect(self, due: float, worked: float) -> None:
-        self._due, self._worked = due, worked
+    def expect(self, due: float, work: Work) -> None:
+        self._due, self._work = due, work
 
-    def came(self, now: float, worked: float) -> None:
-        self.pauses.note(now, now - self._due, worked - self._worked)
+    def came(self, now: float, work: Work) -> None:
+        explained = work.syncs - self._work.syncs
+        if work.large_commits > self._work.large_commits:
+            self._large_at = now
+        if now - self._large_at < LATELY_SECONDS:
+            explained += work.cpu - self._work.cpu
+        self.pauses.note(now, now - self._due, explained)

@@ -130,6 +130,7 @@ async def test_small_syncs_that_are_long_now_and_then(monkeypatch, size, in_plac
             await owner.end()
     assert (owner.flusher.long_syncs.usual(asyncio.get_running_loop().time()) >= 0.02) == counts
     assert (owner.flusher.seconds_in_place >= 0.12) == in_place
+    assert owner.flusher.large_commits == (0 if counts else 12)
     owner.flusher.close()
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from racos.mvcc.command import Put
-from racos.node.pauses import LateTimer
+from racos.node.pauses import LateTimer, Work
 from tests.node.test_far_member import STEP, Stretched
 
 PAUSED, PAUSE, PERIOD = 1, 0.06, 0.1
@@ -99,17 +99,22 @@ def test_it_counts_when_another_one_dies():
 
 def noted(timers):
     """The usual pause after each of these timers of 50 ms: how late it was, and the work in it."""
-    timer, now, cpu, found = LateTimer(), 0.0, 0.0, []
+    timer, now, done, found = LateTimer(), 0.0, Work(), []
     for late, work in timers:
-        timer.expect(now + 0.05, cpu)
-        now, cpu = now + 0.05 + late, cpu + work
-        timer.came(now, cpu)
+        timer.expect(now + 0.05, done)
+        now, done = now + 0.05 + late, Work(*map(sum, zip(done, work, strict=True)))
+        timer.came(now, done)
         found.append(round(timer.pauses.usual(now), 3))
     return found
 
 
-def test_pauses_count_once_they_come_often_and_until_there_was_none_for_a_while():
-    found = noted([(0.04, 0.005)] * 8 + [(0, 0)] * 45)
+@pytest.mark.parametrize(
+    "work",
+    [Work(cpu=0.005), Work(cpu=0.09), Work(cpu=0.005, large_commits=1)],
+    ids=["stands still", "busy with readers", "stands still amid large values"],
+)
+def test_pauses_count_once_they_come_often_and_until_there_was_none_for_a_while(work):
+    found = noted([(0.04, work)] * 8 + [(0, Work())] * 45)
     assert found[:6] == [0] * 5 + [0.04]
     assert (found[40], found[-1]) == (0.04, 0)
 
@@ -117,9 +122,10 @@ def test_pauses_count_once_they_come_often_and_until_there_was_none_for_a_while(
 @pytest.mark.parametrize(
     "timers",
     [
-        pytest.param([(0.2, 0.19)] * 20, id="own work"),
-        pytest.param([(0.01, 0)] * 100, id="short"),
-        pytest.param([(0.1, 0), *[(0, 0)] * 10] * 20, id="now and then"),
+        pytest.param([(0, Work(large_commits=1)), (0.2, Work(cpu=0.19))] * 20, id="large values"),
+        pytest.param([(0.2, Work(syncs=0.19))] * 20, id="the disk, which counts by itself"),
+        pytest.param([(0.01, Work())] * 100, id="short"),
+        pytest.param([(0.1, Work()), *[(0, Work())] * 10] * 20, id="now and then"),
     ],
 )
 def test_what_is_no_reason(timers):

@@ -46,6 +46,7 @@ class LogFlusher:
         self.durations = Histogram(0.001, 14)  # noted by whoever runs the one commit in flight
         self.long_syncs = Pauses()  # likewise
         self.seconds_in_place = 0.0  # in all
+        self.large_commits = 0
         self._seconds = 0.0  # smoothed time of syncs in place
         self._slow_until = 0.0
         self._recent = deque([0.0] * RECENT, RECENT)  # seconds; whoever notes `durations` adds
@@ -106,6 +107,7 @@ class LogFlusher:
             is_small = commit.size <= IN_PLACE_BYTES_MAX
             if is_small:
                 self._note_long(took)
+            self.large_commits += not is_small
             if is_small or took < self._recent[-1]:  # a large one is slow anywhere
                 self._recent.append(took)
             if self._recent[-1] > STILL_SLOW_SECONDS:
