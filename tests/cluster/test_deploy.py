@@ -26,7 +26,7 @@ KUBERNETES = "1.33"
 # Of PromQL, in the expressions here.
 WORDS = {
     "bool", "by", "histogram_quantile", "increase", "instance", "job", "le", "max", "or", "rate",
-    "sum", "vector", "grpc_code", "grpc_method", "grpc_type", "up",
+    "sum", "vector", "grpc_code", "grpc_method", "grpc_type", "up", "avg_over_time", "reason",
 }  # fmt: skip
 
 
