@@ -181,20 +181,21 @@ def _row(member: str, then: Sample | None, now: Sample | None, newest: int) -> R
         round(figures["process_resident_memory_bytes"] / _MIB, 1),
         cpu,
         int(figures["racos_alarms"]),
+        next((text for why, text in _STRAGGLING.items() if why in now.straggles), None),
     )
-    return {"member": member, "state": _state(now), **dict(zip(_COLUMNS, values, strict=True))}
+    return {"member": member, "state": _state(figures), **dict(zip(_COLUMNS, values, strict=True))}
 
 
 _COLUMNS: Final = (
     "writes/s", "reads/s", "sync ms", "behind", "missing", "leases", "data MiB", "memory MiB",
-    "CPU %", "alarms",
+    "CPU %", "alarms", "slow by",
 )  # fmt: skip
 
 
 _STRAGGLING: Final = {
-    'reason="disk"': "slow disk",
-    'reason="pauses"': "short of CPU",
-    'reason="distance"': "far",
+    'reason="disk"': "disk",
+    'reason="pauses"': "CPU",
+    'reason="distance"': "distance",
 }
 
 
@@ -202,15 +203,12 @@ def _revision(sample: Sample) -> int:
     return int(sample.figures.get("etcd_debugging_mvcc_current_revision", 0))
 
 
-def _state(sample: Sample) -> str:
-    figures = sample.figures
+def _state(figures: Mapping[str, float]) -> str:
     if figures["racos_silent"]:
         return "recovering"
     if figures.get("racos_disk_stalled"):
         return "disk hangs"
-    if not figures["etcd_server_has_leader"]:
-        return "no majority"
-    return next((text for why, text in _STRAGGLING.items() if why in sample.straggles), "ok")
+    return "ok" if figures["etcd_server_has_leader"] else "no majority"
 
 
 def _slow_sync(now: Sample, then: Sample) -> float | None:

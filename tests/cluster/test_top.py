@@ -78,19 +78,20 @@ def test_rates_states_and_alarms(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "state"),
+    ("line", "state", "cause"),
     [
-        ('racos_straggler{reason="disk"} 1.0', "slow disk"),
-        ('racos_straggler{reason="pauses"} 1.0', "short of CPU"),
-        ('racos_straggler{reason="distance"} 1.0', "far"),
-        ('racos_straggler{reason="distance"} 0.0', "ok"),
-        ("racos_disk_stalled 1.0", "disk hangs"),
+        ('racos_straggler{reason="disk"} 1.0', "ok", "disk"),
+        ('racos_straggler{reason="pauses"} 1.0', "ok", "CPU"),
+        ('racos_straggler{reason="distance"} 1.0', "ok", "distance"),
+        ('racos_straggler{reason="distance"} 0.0', "ok", None),
+        ("racos_disk_stalled 1.0", "disk hangs", None),
     ],
 )
-def test_why_a_member_is_not_waited_for(capsys, line, state):
+def test_why_a_member_is_not_waited_for(capsys, line, state, cause):
     with member(f"{line}\n", leader=1, revision=1, alarms=0) as one:
         assert run(["top", f"--endpoints={one},{one}", "--interval=0.1", "--output=json"]) == 0
-    assert {row["state"] for row in json.loads(capsys.readouterr().out)} == {state}
+    row, _ = json.loads(capsys.readouterr().out)
+    assert (row["state"], row["slow by"]) == (state, cause)
 
 
 def test_nobody_named(capsys: pytest.CaptureFixture[str]) -> None:
