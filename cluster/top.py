@@ -37,7 +37,7 @@ _SHARE: Final = 0.99
 _LINE: Final = re.compile(r"^([a-zA-Z_:]+)(?:\{(.*)\})? ([^ ]+)$", re.MULTILINE)
 _LABEL: Final = re.compile(r'(?:grpc_method|le)="([^"]*)"')
 _MIB: Final = 1 << 20
-_WIDTH: Final = 130  # narrower, columns would be cut
+_WIDTH: Final = 140  # narrower, columns would be cut
 
 Row: TypeAlias = dict[str, str | int | float | None]
 

@@ -94,6 +94,12 @@ def test_why_a_member_is_not_waited_for(capsys, line, state, cause):
     assert (row["state"], row["slow by"]) == (state, cause)
 
 
+def test_the_longest_words_cut_no_address(capsys):
+    with member('racos_straggler{reason="distance"} 1\n', leader=0, revision=1, alarms=0) as one:
+        assert run(["top", f"--endpoints=http://{one},http://{one}", "--interval=0.1"]) == 0
+    assert f"http://{one}" in capsys.readouterr().out
+
+
 def test_nobody_named(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["top", "--endpoints=, "]) == 1
     assert "--endpoints is empty" in capsys.readouterr().err
