@@ -154,6 +154,15 @@ async def test_a_failed_sync_is_told_and_never_taken_for_done(size: int) -> None
     owner.flusher.close()
 
 
+async def test_a_node_tells_of_its_long_syncs(tmp_path):
+    spec = lay_out(1, system="racos", client_port=0)
+    config = parse(spec.node_flags(spec.nodes[0], tmp_path), {})
+    async with asyncio.timeout(10), Node(config, identify(config), pytest.fail) as node:
+        while node.driver._hello.pause_micros != 500_000:
+            node.flusher.long_syncs.note(asyncio.get_running_loop().time(), 0.5, 0.0)
+            await asyncio.sleep(0.02)
+
+
 async def test_a_node_that_is_mostly_read_from_has_other_work(tmp_path: Path) -> None:
     spec = lay_out(1, system="racos", client_port=0)
     config = parse(spec.node_flags(spec.nodes[0], tmp_path), {})

@@ -60,6 +60,8 @@ def test_it_is_waited_for_while_most_writes_are_its_own():
     cluster.load(0.5, (PAUSED,))
     assert counted["voted_one"] == voted
     assert cluster.reasons() == [[], [], []]
+    cluster.run(2.2)
+    assert cluster.reasons() == [[], [], []], "a while without writes changes nothing"
     cluster.load(1.0, (0,))
     cluster.run(1.0)
     assert cluster.reasons() == [[], ["pauses"], []]
