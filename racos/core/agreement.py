@@ -26,6 +26,7 @@ from racos.core.peers import ARRIVING_SECONDS_MAX, Peers
 from racos.core.quorum import Quorum, bits
 from racos.core.slot import Need, Phase, Slot, awaits_rest, decision, next_state, vote
 from racos.core.transitions import NAMES, state_taken, vote_taken
+from racos.core.window import Window
 
 _new = tuple.__new__  # makes a named tuple without a call of Python, in the way of every batch
 COVER_TRIPS = 3  # round trips: to fetch fragments, and to say so
@@ -42,9 +43,11 @@ class Patience(NamedTuple):
 class Agreement:
     __slots__ = (
         "_became_decided",
+        "_configs",
         "_cover_seconds",
         "_settled_at",
         "_waiting",
+        "_window",
         "me",
         "now",
         "outbox",
@@ -65,6 +68,7 @@ class Agreement:
         secret: bytes,
         outbox: Outbox,
         peers: Peers,
+        window: Window,
         patience: Patience,
         became_decided: Callable[[Slot], None],
     ) -> None:
@@ -79,6 +83,8 @@ class Agreement:
         self.silent_upto = -1  # the highest round about which nothing is said: see `vow`
         self.rebuilds: list[tuple[int, int]] = []  # (position, fragments this replica should hold)
         self.statistics = {**dict.fromkeys(NAMES, 0), "phases": 0}  # see `transitions`
+        self._window = window
+        self._configs = window.configs  # `plain` is asked first: it spares a call for each STATE
         self._became_decided = became_decided
         self._waiting: dict[int, Slot] = {}
         self._cover_seconds = patience.cover
@@ -94,10 +100,11 @@ class Agreement:
             slot.stored |= held  # written down when it is decided
             return
         new = held & ~slot.stored
-        if payload.coded and not held and not slot.recorded:
-            self._want(slot, self.quorum.share(self.me, 1))
-            return
         if not slot.recorded:
+            may_lack = payload.coded and not (held and self._configs.plain)
+            if may_lack and (share := self._wanted_first(slot, held)):
+                self._want(slot, share)
+                return
             slot.recorded = True
             slot.stored = held
             says_one = slot.promised_state < 0
@@ -117,6 +124,18 @@ class Agreement:
             self.outbox.promise(record, Hold(slot.lane, slot.round, self.me, new))
         slot.rebuilding &= ~held
 
+    def _wanted_first(self, slot: Slot, held: int) -> int:
+        """The share to be rebuilt before a coded batch is stored; 0 if `held` will do.
+
+        Where all with a veto that are left have said 1, one without can only say 1 as well. So they
+        must hold enough for it to rebuild the batch from.
+        """
+        vetoless = self._window.vetoless(slot.round)
+        if not vetoless or vetoless >> self.me & 1 or slot.promised_state >= 0:
+            return 0 if held else self.quorum.share(self.me, 1)
+        share = self.quorum.share(self.me, self._width_without(vetoless))
+        return share if share & ~held else 0
+
     def break_silence(self, upto: int, slots: Iterable[Slot]) -> None:
         """Nothing is said about rounds up to here, for ever; about the open `slots` above, what
         would have been said before.
@@ -134,6 +153,8 @@ class Agreement:
             return
         if slot.round <= self.silent_upto:
             return
+        if self._window.vetoless(slot.round) >> self.me & 1 and not slot.phases[0].zeros:
+            return  # all the others may have said 1, and so decided
         slot.promised_state = 0
         self._say_state(slot, 0, 0)
         self.statistics["says_zero"] += 1
@@ -163,9 +184,10 @@ class Agreement:
         votes = slot.promised_vote >= 0
         if not votes and (first.ones | first.zeros).bit_count() < self.quorum.answers:
             return False  # rules 3 and 4 want more of them
-        value = decision(slot, self.quorum)
+        vetoless = 0 if self._configs.plain else self._window.vetoless(slot.round)
+        value = decision(slot, self.quorum, vetoless)
         if value is not None:
-            self._decide(slot, value)
+            self._decide(slot, value, vetoless)
         elif votes or not self._awaits_rest(slot, first):
             self.advance(slot)
         else:
@@ -200,9 +222,10 @@ class Agreement:
         """Do what the slot's messages allow now."""
         if slot.decided is not None:
             return
-        value = decision(slot, self.quorum)
+        vetoless = 0 if self._configs.plain else self._window.vetoless(slot.round)
+        value = decision(slot, self.quorum, vetoless)
         if value is not None:
-            self._decide(slot, value)
+            self._decide(slot, value, vetoless)
         elif slot.round <= self.silent_upto:
             return
         elif slot.promised_vote < slot.phase:
@@ -210,8 +233,8 @@ class Agreement:
         else:
             self._maybe_next_phase(slot)
 
-    def _decide(self, slot: Slot, value: int) -> None:
-        fast = slot.phases[0].ones == self.quorum.everyone and slot.promised_vote < 0
+    def _decide(self, slot: Slot, value: int, vetoless: int) -> None:
+        fast = slot.phases[0].ones | vetoless == self.quorum.everyone and slot.promised_vote < 0
         self.statistics["fast" if fast else ("voted_zero", "voted_one")[value]] += 1
         if fast and self.peers.blames:
             self.peers.all_in_time()
@@ -334,9 +357,14 @@ class Agreement:
 
     # -- coverage (docs/protocol.md, dispersal and width) ------------------------------------------
 
-    def width(self) -> int:
-        """Fragments per replica for a new batch, so that those who answer cover it."""
-        return self.quorum.width_for(self.quorum.total - self.peers.absent(self.now).bit_count())
+    def width(self, round_: int) -> int:
+        """Fragments per replica for a new batch, so that those who answer, and have a veto, cover
+        it."""
+        vetoless = 0 if self._configs.plain else self._window.vetoless(round_)
+        return self._width_without(self.peers.absent(self.now) | vetoless)
+
+    def _width_without(self, out: int) -> int:
+        return self.quorum.width_for(self.quorum.total - out.bit_count())
 
     def _width_within(self, slot: Slot) -> int:
         """The same for one slot: whoever said 0 there and holds nothing is not counted on either.
@@ -346,8 +374,7 @@ class Agreement:
         empty = slot.phases[0].zeros
         for holder in slot.held:
             empty &= ~(1 << holder)
-        out = self.peers.absent(self.now) | empty
-        return self.quorum.width_for(self.quorum.total - out.bit_count())
+        return self._width_without(self.peers.absent(self.now) | empty)
 
     def _spread(self, slot: Slot) -> None:
         """Cover is missing: widen the batch over those who answer."""

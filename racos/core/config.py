@@ -10,7 +10,8 @@ A change names the epoch it is to follow, and comes to nothing if another one ca
 several replicas may propose the same, and a change that was under way for long does no harm.
 
 The slots of a lane that is off are null by that. Its replica votes, holds fragments and counts as
-before: n, f, k and all quorums are those of every epoch. One member may take the place of another
+before: n, f, k and all quorums are those of every epoch. But it may lose its veto, so that the
+others decide without a vote while it is gone. One member may take the place of another
 (docs/protocol.md, members), which changes none of them. With another n another agreement begins:
 see `racos.core.generations`.
 """
@@ -27,6 +28,7 @@ class Change(NamedTuple):
     lane: int
     on: bool
     epoch: int
+    vetoless: bool = False  # switched off, its replica also loses its veto
 
 
 class Config(NamedTuple):
@@ -35,6 +37,7 @@ class Config(NamedTuple):
     epoch: int = 0
     first: int = 0
     off: int = 0  # bit set of lanes; never more than f
+    vetoless: int = 0  # those of them whose replicas say 0 in phase 0 only after another has
 
 
 class Configs:
@@ -84,8 +87,10 @@ class Configs:
         """A change was decided in a slot of this round: the epoch it begins, if it acts."""
         if not self.would_act(change):
             return None
-        last = self.newest
-        config = Config(last.epoch + 1, round_ + self._delay + 1, last.off ^ 1 << change.lane)
+        last, bit = self.newest, 1 << change.lane
+        off = last.off ^ bit
+        vetoless = (last.vetoless | bit * change.vetoless) & off
+        config = Config(last.epoch + 1, round_ + self._delay + 1, off, vetoless)
         self._known.append(config)
         self.plain = False
         return config

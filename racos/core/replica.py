@@ -87,6 +87,7 @@ class Replica:
             settings.secret,
             self.outbox,
             self.peers,
+            self.window,
             settings.patience,
             self._became_decided,
         )
@@ -218,9 +219,10 @@ class Replica:
             self.peers.heard(sender, self.now)
         if type(message) is State:
             lane, first, last, phase, value, held = message
-            if value and not phase and first == last and self.configs.plain:
+            if value and not phase and first == last:
                 slot = self.window.slots.get(first * self.quorum.total + lane)
-                if slot is not None and slot.decided is None:
+                is_on = self.configs.plain or slot is None or not self.window.is_off(lane, first)
+                if slot is not None and slot.decided is None and is_on:
                     if self.agreement.take_one(slot, sender, held):
                         self.stirred = True
                     return
@@ -248,7 +250,7 @@ class Replica:
         round_ = self._free_round()
         if round_ is None:
             return None
-        width = self.agreement.width() if payload.coded else 1
+        width = self.agreement.width(round_) if payload.coded else 1
         previous = self.own.use(round_)
         self.window.link(self.me, previous, round_ - 1)
         self._saw(round_)

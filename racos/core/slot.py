@@ -123,10 +123,10 @@ def awaits_rest(first: Phase, expected: int) -> bool:
     return not voted and first.ones & expected != expected
 
 
-def decision(slot: Slot, quorum: Quorum) -> int | None:
-    """Rules 3 and 6: all n said 1 in phase 0, or f+1 equal votes in any phase."""
+def decision(slot: Slot, quorum: Quorum, vetoless: int = 0) -> int | None:
+    """Rules 3 and 6: all but `vetoless` said 1 in phase 0, or f+1 equal votes in any phase."""
     first = slot.phases[0]
-    if first.ones == quorum.everyone and slot.covered(quorum):
+    if first.ones | vetoless == quorum.everyone and slot.covered(quorum):
         return 1
     need = quorum.faults + 1
     for phase in slot.phases:
@@ -153,7 +153,7 @@ def vote(
         return majority_or_unsure(phase, quorum)
     expected = quorum.everyone & ~absent
     if not phase.zeros:
-        # Never '?' here: someone may have seen all n ones and decided.
+        # Never '?' here: someone may have seen all ones and decided.
         if wait_rest and awaits_rest(phase, expected):
             return Need.REST
         return 1 if slot.covered(quorum) else Need.COVER

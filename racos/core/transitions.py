@@ -58,7 +58,7 @@ TRANSITIONS: Final = (
     Transition("coin_1", "6", _BOTH, LATER, "all ?, coin 1, covered / STATE 1"),
     Transition("coin_0", "6", _BOTH, LATER, "all ?, coin 0 / STATE 0"),
     Transition("coin_1_given_up", "6", _BOTH, LATER, "all ?, coin 1, cover given up / STATE 0"),
-    Transition("fast", "3", (ONE,), DECIDED_ONE, "all n said 1"),
+    Transition("fast", "3", (ONE,), DECIDED_ONE, "all with a veto said 1"),
     Transition("voted_one", "6", (ANY,), DECIDED_ONE, "f+1 votes 1"),
     Transition("voted_zero", "6", (ANY,), DECIDED_ZERO, "f+1 votes 0"),
 )

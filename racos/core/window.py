@@ -81,6 +81,10 @@ class Window:
         configs = self.configs
         return not configs.plain and self.within(round_) and configs.is_off(lane, round_)
 
+    def vetoless(self, round_: int) -> int:
+        """Bit set of the replicas that are known to have no veto in that round."""
+        return self.configs.at(round_).vetoless if round_ <= self.reach else 0
+
     def position(self, round_: int, lane: int) -> int:
         return round_ * self.total + lane
 

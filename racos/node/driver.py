@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from math import inf
+from operator import attrgetter
 from typing import Any, cast
 
 from racos.core.config import Change
@@ -61,6 +62,7 @@ from racos.node.log import records
 from racos.node.log.keeper import ForKeeper
 from racos.node.peers import shorthand, wire
 from racos.node.peers.relay_messages import Declined, ReadAnswer, Relaying
+from racos.node.peers.versions import all_know
 from racos.node.ports import Options, World
 from racos.node.requests import batch_codec
 from racos.node.requests.batcher import Proposal, Replies, Reply
@@ -429,8 +431,10 @@ class Driver:
             proposal = self._in_flight.pop(position, None)
             if proposal is not None:
                 self.batcher.put_back(proposal)
-        if effects.wish is not None:
-            self.batcher.put_back(Proposal(batch_codec.prepare_change(effects.wish), (), inf))
+        if (wish := effects.wish) is not None:
+            if not wish.on and all_know(self, attrgetter("vetoes")):  # else one would stop at it
+                wish = wish._replace(vetoless=True)
+            self.batcher.put_back(Proposal(batch_codec.prepare_change(wish), (), inf))
         for position, mask in effects.rebuilds:
             rebuild_open(self.replica, self._load_needed, self.codec, self._report, position, mask)
         if effects.reads:

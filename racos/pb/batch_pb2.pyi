@@ -16,7 +16,7 @@ class Batch(_message.Message):
     def __init__(self, commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., tag: _Optional[bytes] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("put", "delete_range", "txn", "compact", "lease_grant", "lease_revoke", "lease_renew", "lease_expire", "lane_off", "lane_on", "alarm_switch", "load", "by_user", "auth_switch", "token_key", "user_add", "user_delete", "user_password", "user_grant", "user_revoke", "role_add", "role_delete", "role_grant", "role_revoke", "members_found", "member_add", "member_remove", "member_update", "member_join", "member_promote", "member_leave", "regroup", "recode", "members_settled")
+    __slots__ = ("put", "delete_range", "txn", "compact", "lease_grant", "lease_revoke", "lease_renew", "lease_expire", "lane_off", "lane_on", "lane_off_vetoless", "alarm_switch", "load", "by_user", "auth_switch", "token_key", "user_add", "user_delete", "user_password", "user_grant", "user_revoke", "role_add", "role_delete", "role_grant", "role_revoke", "members_found", "member_add", "member_remove", "member_update", "member_join", "member_promote", "member_leave", "regroup", "recode", "members_settled")
     PUT_FIELD_NUMBER: _ClassVar[int]
     DELETE_RANGE_FIELD_NUMBER: _ClassVar[int]
     TXN_FIELD_NUMBER: _ClassVar[int]
@@ -27,6 +27,7 @@ class Command(_message.Message):
     LEASE_EXPIRE_FIELD_NUMBER: _ClassVar[int]
     LANE_OFF_FIELD_NUMBER: _ClassVar[int]
     LANE_ON_FIELD_NUMBER: _ClassVar[int]
+    LANE_OFF_VETOLESS_FIELD_NUMBER: _ClassVar[int]
     ALARM_SWITCH_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
     BY_USER_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +62,7 @@ class Command(_message.Message):
     lease_expire: LeaseExpire
     lane_off: LaneChange
     lane_on: LaneChange
+    lane_off_vetoless: LaneChange
     alarm_switch: AlarmSwitch
     load: Load
     by_user: ByUser
@@ -85,7 +87,7 @@ class Command(_message.Message):
     regroup: Regroup
     recode: Recode
     members_settled: MembersSettled
-    def __init__(self, put: _Optional[_Union[Put, _Mapping]] = ..., delete_range: _Optional[_Union[DeleteRange, _Mapping]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., compact: _Optional[_Union[Compact, _Mapping]] = ..., lease_grant: _Optional[_Union[LeaseGrant, _Mapping]] = ..., lease_revoke: _Optional[_Union[LeaseRevoke, _Mapping]] = ..., lease_renew: _Optional[_Union[LeaseRenew, _Mapping]] = ..., lease_expire: _Optional[_Union[LeaseExpire, _Mapping]] = ..., lane_off: _Optional[_Union[LaneChange, _Mapping]] = ..., lane_on: _Optional[_Union[LaneChange, _Mapping]] = ..., alarm_switch: _Optional[_Union[AlarmSwitch, _Mapping]] = ..., load: _Optional[_Union[Load, _Mapping]] = ..., by_user: _Optional[_Union[ByUser, _Mapping]] = ..., auth_switch: _Optional[_Union[AuthSwitch, _Mapping]] = ..., token_key: _Optional[_Union[TokenKey, _Mapping]] = ..., user_add: _Optional[_Union[UserAdd, _Mapping]] = ..., user_delete: _Optional[_Union[UserDelete, _Mapping]] = ..., user_password: _Optional[_Union[UserPassword, _Mapping]] = ..., user_grant: _Optional[_Union[UserGrant, _Mapping]] = ..., user_revoke: _Optional[_Union[UserRevoke, _Mapping]] = ..., role_add: _Optional[_Union[RoleAdd, _Mapping]] = ..., role_delete: _Optional[_Union[RoleDelete, _Mapping]] = ..., role_grant: _Optional[_Union[RoleGrant, _Mapping]] = ..., role_revoke: _Optional[_Union[RoleRevoke, _Mapping]] = ..., members_found: _Optional[_Union[MembersFound, _Mapping]] = ..., member_add: _Optional[_Union[MemberAdd, _Mapping]] = ..., member_remove: _Optional[_Union[MemberRemove, _Mapping]] = ..., member_update: _Optional[_Union[MemberUpdate, _Mapping]] = ..., member_join: _Optional[_Union[MemberJoin, _Mapping]] = ..., member_promote: _Optional[_Union[MemberPromote, _Mapping]] = ..., member_leave: _Optional[_Union[MemberLeave, _Mapping]] = ..., regroup: _Optional[_Union[Regroup, _Mapping]] = ..., recode: _Optional[_Union[Recode, _Mapping]] = ..., members_settled: _Optional[_Union[MembersSettled, _Mapping]] = ...) -> None: ...
+    def __init__(self, put: _Optional[_Union[Put, _Mapping]] = ..., delete_range: _Optional[_Union[DeleteRange, _Mapping]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., compact: _Optional[_Union[Compact, _Mapping]] = ..., lease_grant: _Optional[_Union[LeaseGrant, _Mapping]] = ..., lease_revoke: _Optional[_Union[LeaseRevoke, _Mapping]] = ..., lease_renew: _Optional[_Union[LeaseRenew, _Mapping]] = ..., lease_expire: _Optional[_Union[LeaseExpire, _Mapping]] = ..., lane_off: _Optional[_Union[LaneChange, _Mapping]] = ..., lane_on: _Optional[_Union[LaneChange, _Mapping]] = ..., lane_off_vetoless: _Optional[_Union[LaneChange, _Mapping]] = ..., alarm_switch: _Optional[_Union[AlarmSwitch, _Mapping]] = ..., load: _Optional[_Union[Load, _Mapping]] = ..., by_user: _Optional[_Union[ByUser, _Mapping]] = ..., auth_switch: _Optional[_Union[AuthSwitch, _Mapping]] = ..., token_key: _Optional[_Union[TokenKey, _Mapping]] = ..., user_add: _Optional[_Union[UserAdd, _Mapping]] = ..., user_delete: _Optional[_Union[UserDelete, _Mapping]] = ..., user_password: _Optional[_Union[UserPassword, _Mapping]] = ..., user_grant: _Optional[_Union[UserGrant, _Mapping]] = ..., user_revoke: _Optional[_Union[UserRevoke, _Mapping]] = ..., role_add: _Optional[_Union[RoleAdd, _Mapping]] = ..., role_delete: _Optional[_Union[RoleDelete, _Mapping]] = ..., role_grant: _Optional[_Union[RoleGrant, _Mapping]] = ..., role_revoke: _Optional[_Union[RoleRevoke, _Mapping]] = ..., members_found: _Optional[_Union[MembersFound, _Mapping]] = ..., member_add: _Optional[_Union[MemberAdd, _Mapping]] = ..., member_remove: _Optional[_Union[MemberRemove, _Mapping]] = ..., member_update: _Optional[_Union[MemberUpdate, _Mapping]] = ..., member_join: _Optional[_Union[MemberJoin, _Mapping]] = ..., member_promote: _Optional[_Union[MemberPromote, _Mapping]] = ..., member_leave: _Optional[_Union[MemberLeave, _Mapping]] = ..., regroup: _Optional[_Union[Regroup, _Mapping]] = ..., recode: _Optional[_Union[Recode, _Mapping]] = ..., members_settled: _Optional[_Union[MembersSettled, _Mapping]] = ...) -> None: ...
 
 class ByUser(_message.Message):
     __slots__ = ("command", "user", "revision")

@@ -1,10 +1,10 @@
 """Which batches count as written in slots that none of the surviving logs knows as decided.
 
-A batch that was acknowledged had been decided 1: all n replicas had said 1, or f+1 had voted 1 in
-one phase (docs/protocol.md, one slot). So with the logs of n-f members this is exact. If a batch
-was decided by votes, one of its voters is here, and nobody voted otherwise in that phase or in a
-later one: the newest vote tells the decision. Without a vote it can only have been decided by all
-saying 1, and then it is in every log.
+A batch that was acknowledged had been decided 1: all replicas with a veto had said 1, or f+1 had
+voted 1 in one phase (docs/protocol.md, one slot). So with the logs of n-f members this is exact. If
+a batch was decided by votes, one of its voters is here, and nobody voted otherwise in that phase or
+in a later one: the newest vote tells the decision. Without a vote it can only have been decided by
+all those saying 1, and one of them is here.
 
 With fewer logs some votes are unknown. Then a batch is taken unless it was voted down here, as it
 may have been acknowledged. But its slot may have become null all the same, and then its owner has

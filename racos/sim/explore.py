@@ -12,7 +12,8 @@ What is left out, and why nothing is lost by it:
 - Knowledge that no rule asks for is forgotten (`local._normal`).
 - Waking late from a sync is a sync that comes late; a crash between sync and wake is a sync, then a
   crash, as what was said need not arrive.
-- Replicas that are not the owner are interchangeable if the batch is inline (`renaming`).
+- Replicas that are not the owner are interchangeable if the batch is inline, and all have a veto
+  (`renaming`).
 
 Not explored: coins that differ between replicas (P-4; the coin is a pure function of slot, phase
 and the cluster's secret), more than two phases, and what other slots could do to this one.
@@ -65,6 +66,12 @@ class Shape(NamedTuple):
     spread: bool = True  # whether coded batches are widened and rebuilt
     states_max: int | None = None
     phases: int = PHASES
+    vetoless: int = 0  # bit set of replicas whose lanes are off, and who have lost their veto
+
+    @property
+    def is_symmetric(self) -> bool:
+        """Whether the replicas that are not the owner differ in nothing but their logs."""
+        return not (self.coded or self.vetoless)
 
 
 class Outcome(NamedTuple):
@@ -109,7 +116,9 @@ class Explorer:
     def __init__(self, shape: Shape) -> None:
         self.shape = shape
         self.quorum = shape.quorum
-        self.machine = Machine(shape.quorum, coded=shape.coded, phases=shape.phases)
+        self.machine = Machine(
+            shape.quorum, coded=shape.coded, phases=shape.phases, vetoless=shape.vetoless
+        )
         self.locals: list[Local] = []
         self._said: list[int] = []
         self._numbers: dict[Local, int] = {}
@@ -120,7 +129,7 @@ class Explorer:
         self._survives: dict[tuple[tuple[bool, int], ...], bool] = {}
         self._contradicts: dict[int, bool] = {}
         # For more replicas, trying all names costs more than it saves.
-        alike = not shape.coded and self.quorum.total == 3
+        alike = shape.is_symmetric and self.quorum.total == 3
         self._renamings = list(renamings(self.quorum.total)) if alike else []
         self._renamed: dict[tuple[int, int], int] = {}
         self.parents: dict[int, int] = {}

@@ -3,7 +3,8 @@
 What a replica promises in a slot rests on messages of one kind only. Sorted by what they rest on,
 promises form layers:
 
-    ground    the batch stored (STATE 1 or HOLD), or STATE 0: rests on PAYs and stored fragments
+    ground    the batch stored (STATE 1 or HOLD), or STATE 0: rests on PAYs and stored fragments;
+              without a veto, a STATE 0 rests on another one
     votes 0   rests on STATEs of phase 0, and on who is known to hold what
     states 1  rests on VOTEs of phase 0, the coin, and on who is known to hold what
     votes 1   rests on STATEs of phase 1; and so on
@@ -42,7 +43,7 @@ from racos.core.quorum import bits
 from racos.sim.explore import Outcome, Shape, pieces
 from racos.sim.explore_rules import NOTHING, Known, Place, Rules, known, subsets
 from racos.sim.forgetful import Forgetful
-from racos.sim.local import Broken, Local, Machine
+from racos.sim.local import ZERO, Broken, Local, Machine
 
 _SORTED_FROM: Final = 4  # replicas; with fewer the names in a trace are worth more
 
@@ -54,10 +55,21 @@ Log = tuple[int, ...]  # fragments, then STATE and VOTE by phase: values or NOTH
 class Ground(Forgetful):
     """All that replicas can write down before they look at each other's STATEs."""
 
-    def _needed(self, _local: Local) -> int:
+    def _needed(self, local: Local) -> int:
         if self._filed < len(self.machine.messages):
             self._file()
-        return self._pays
+        follows = self.shape.vetoless >> local.me & 1 and local.promised_state < 0
+        return self._pays | self._zeros if follows else self._pays
+
+    @property
+    def _zeros(self) -> int:
+        return self._states[0] & ~self._holds
+
+    def follows(self, local: Local, other: Local) -> bool:
+        """Whether it says 0 in the end if it hears that the other one has."""
+        self._file()
+        heard = [self.machine.step(local, zero, 0) for zero in bits(other.said & self._zeros)]
+        return any(self.machine.step(each, ZERO, 0).pending for each in heard)
 
     def _grounds(self) -> Iterator[int]:
         return iter(())
@@ -115,7 +127,7 @@ class Layered:
         self.shape = shape
         self.quorum = shape.quorum
         self.ground = Ground(shape)
-        self.rules = Rules(Machine(shape.quorum, coded=shape.coded))
+        self.rules = Rules(Machine(shape.quorum, coded=shape.coded, vetoless=shape.vetoless))
         self.parents: dict[Layer, Layer | None] = {}
         self.origins: dict[Layer, int] = {}  # the state of `ground` where it begins
         self.transitions = 0
@@ -334,6 +346,9 @@ class Layered:
 
     def _check_ground(self, opening: Layer, locals_: list[Local]) -> None:
         self.check(opening)
+        for me in bits(self.shape.vetoless):
+            if opening.said[me] == NOTHING:
+                self._check_vetoless(me, opening, locals_)
         for members in self._quorums(opening):
             held = [locals_[i].durable.held for i in members]
             full = [self.quorum.share(i, self.ground.machine.widths) for i in members]
@@ -343,6 +358,17 @@ class Layered:
                 # They have all that they can give each other.
                 covered = self._covers([mask for mask in held if mask], all(held))
                 self._check_live(opening, members, covered=covered)
+
+    def _check_vetoless(self, me: int, opening: Layer, locals_: list[Local]) -> None:
+        """Among any n-f of which all with a veto have spoken, it can say 0, or have the batch."""
+        vetoless, needed = self.shape.vetoless, self.quorum.data if self.shape.coded else 1
+        able = [i for i, said in enumerate(opening.said) if said != NOTHING or vetoless >> i & 1]
+        for members in combinations(able, self.quorum.answers):
+            logs = tuple((locals_[i].durable.recorded, locals_[i].durable.held) for i in members)
+            has_batch = pieces(logs, coded=self.shape.coded) >= needed
+            follows = any(self.ground.follows(locals_[me], locals_[i]) for i in members)
+            if me in members and not (has_batch or follows):
+                raise Broken(f"stuck: {members} hear each other, and {me} can say nothing")
 
     def _check_waits(self, me: int, before: Layer, coin: int) -> None:
         """Until its own promise is durable it may decide by what others said, and not promise."""

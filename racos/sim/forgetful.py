@@ -258,8 +258,8 @@ class Forgetful(Explorer):
     # -- names -----------------------------------------------------------------------------------
 
     def _least(self, numbers: list[int], coins: int, decided: int, crashes: int) -> int:
-        """Sorted: replicas that are not the owner differ in nothing but their logs, if inline."""
-        if not self.shape.coded:
+        """Sorted, where names are of no account."""
+        if self.shape.is_symmetric:
             alike = sorted(self._as(number, 1) for number in numbers[1:])
             numbers = [numbers[OWNER]]
             numbers += [self._as(number, place) for place, number in enumerate(alike, start=1)]

@@ -24,6 +24,7 @@ from pathlib import Path
 from struct import Struct
 from typing import Any, cast
 
+from racos.core.config import Config
 from racos.core.messages import Buffer, Message, Payload, Record
 from racos.core.quorum import Quorum
 from racos.core.replica import Replica
@@ -550,7 +551,7 @@ class Generational:
 class Unchecked:
     """In the place of checkers that count on one number of lanes."""
 
-    configs = ((0, 0, 0),)
+    configs = (Config(),)
     replayed_records = 0
 
     def covered(self) -> tuple[int, ...]:

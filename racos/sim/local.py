@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from racos.core.coin import coin
+from racos.core.config import Config
 from racos.core.messages import (
     Hold,
     Message,
@@ -132,8 +133,11 @@ class Local(NamedTuple):
 class Machine:
     """The transitions of one replica's value, for one cluster shape."""
 
-    def __init__(self, quorum: Quorum, *, coded: bool, phases: int = PHASES) -> None:
+    def __init__(
+        self, quorum: Quorum, *, coded: bool, phases: int = PHASES, vetoless: int = 0
+    ) -> None:
         self.quorum = quorum
+        self._config = Config(off=vetoless, vetoless=vetoless)
         self.phases = phases  # explored to their end
         self.payload = Payload(b"batch", coded)
         self.terse = False  # whether STATEs after the first are taken as naming no fragments
@@ -145,6 +149,8 @@ class Machine:
         self._replicas = [[self._replica(me, bit) for bit in (0, 1)] for me in range(quorum.total)]
 
     def _replica(self, me: int, bit: int, past: Recovered | None = None) -> Replica:
+        past = past or Recovered(self.quorum.total)
+        past.configs = (self._config,)
         return Replica(Settings(self.quorum, me, self._secrets[bit]), 0.0, past)
 
     # -- messages --------------------------------------------------------------------------------
@@ -178,7 +184,8 @@ class Machine:
             return blank
         replica = self._replicas[me][0]
         slot = _install(replica, blank)
-        replica.agreement.accept(slot, self.payload, self.quorum.share(me, 1))
+        width = replica.agreement.width(0) if self.payload.coded else 1
+        replica.agreement.accept(slot, self.payload, self.quorum.share(me, width))
         return self._collect(blank._replace(whole=True, said=self._pays()), replica, slot, ())
 
     def _pays(self) -> int:

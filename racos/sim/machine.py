@@ -317,7 +317,7 @@ class Machine:
                 round_trips=self._round_trips,
             ),
             options.of_node()._replace(member_id=self.member_id, is_new=self.is_new),
-            Hello(f"n{self.lane}", ()),
+            Hello(f"n{self.lane}", (), vetoes=self.lane >= options.earlier),
         )
         self._tap(driver)
         return driver

@@ -115,6 +115,7 @@ class Options:
     drift: float = 0.0  # of clocks, for which read leases allow; 0: there are none
     runaway: float = 1.0  # times that drift is how far clocks really run off: above 1, reads err
     lane_off_after: float = 5.0  # longer than most runs: no lane is switched off
+    earlier: int = 0  # so many nodes say that their version knows no lost vetoes
     scrub_pause: float = 600.0  # from one scrub to the next: longer than any run, so there is one
     scrub_rate: int = 8 << 20  # bytes per second
     request_seconds: float = 1.5
@@ -217,6 +218,7 @@ def draw(seed: int) -> Options:
     lanes = random.Random(f"lanes {seed}")
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
+        options = replace(options, earlier=lanes.choice((0, 0, 0, 1, nodes)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
     return _stretched(_hanging(_decaying(_signed(_swapping(options)))))
 

@@ -316,6 +316,7 @@ class World:
         outcomes.counts["members replaced"] = self.faults.replacing.done
         outcomes.counts["epochs"] = len(self.lanes.configs) - 1
         outcomes.counts["runs with epochs"] = len(self.lanes.configs) > 1
+        outcomes.counts["vetoes lost"] = sum([each.vetoless > 0 for each in self.lanes.configs])
         outcomes.counts["frames lost"] = self.network.lost
         outcomes.counts["parts of frames"] = self.network.parts
         outcomes.counts["digests compared"] = self.digests.compared
@@ -402,6 +403,7 @@ class World:
             self.durability.wrote(lane, next_sequence, effects.records)
             self.agreement.wrote(lane, effects.records, effects.applied)
             self.late.wrote(lane, effects.records)
+            self.lanes.wrote(lane, effects.records)
         self.lanes.applied(effects.applied)
         for position, payload in effects.applied:
             self._applied_at.setdefault(position, self.events.now)

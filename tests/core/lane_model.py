@@ -9,17 +9,20 @@ import re
 from racos.core.config import Change, Config
 from racos.core.messages import Payload, PayRecord, Record, StateRecord, VoteRecord
 
-_NAME = re.compile(rb"(on|off)\.l(\d)\.e(\d+)")
+_NAME = re.compile(rb"(on|off|vetoless)\.l(\d)\.e(\d+)")
 
 
 def change_payload(change: Change) -> Payload:
-    return Payload(b"%s.l%d.e%d" % ((b"off", b"on")[change.on], change.lane, change.epoch))
+    kind = b"on" if change.on else b"vetoless" if change.vetoless else b"off"
+    return Payload(b"%s.l%d.e%d" % (kind, change.lane, change.epoch))
 
 
 def change_of(name: bytes) -> Change | None:
     """The change that a batch of this name is; None for any other."""
     match = _NAME.fullmatch(name)
-    return Change(int(match[2]), match[1] == b"on", int(match[3])) if match else None
+    if not match:
+        return None
+    return Change(int(match[2]), match[1] == b"on", int(match[3]), match[1] == b"vetoless")
 
 
 class LaneModel:
@@ -32,13 +35,14 @@ class LaneModel:
 
     def apply(self, round_: int, name: bytes) -> Config | None:
         """The next batch in the order; the epoch it begins."""
-        change, (epoch, _, off) = change_of(name), self.configs[-1]
+        change, (epoch, _, off, vetoless) = change_of(name), self.configs[-1]
         if change is None or change.epoch != epoch or change.on != bool(off >> change.lane & 1):
             return None
         off = off - (1 << change.lane) if change.on else off + (1 << change.lane)
         if not change.on and off.bit_count() > self.faults:
             return None
-        self.configs.append(Config(epoch + 1, round_ + self.delay + 1, off))
+        vetoless = vetoless & off | change.vetoless << change.lane
+        self.configs.append(Config(epoch + 1, round_ + self.delay + 1, off, vetoless))
         return self.configs[-1]
 
     @property

@@ -183,20 +183,20 @@ def coin_one_without_cover(
     return 1 if verdict is Need.COVER else verdict
 
 
-def fast_decision_of_a_quorum(slot: Slot, quorum: Quorum) -> int | None:
+def fast_decision_of_a_quorum(slot: Slot, quorum: Quorum, vetoless: int = 0) -> int | None:
     """Rule 3 as if n-f were enough."""
     if slot.phases[0].ones.bit_count() >= quorum.answers and slot.covered(quorum):
         return 1
-    return decision(slot, quorum)
+    return decision(slot, quorum, vetoless)
 
 
-def decision_of_f_votes(slot: Slot, quorum: Quorum) -> int | None:
+def decision_of_f_votes(slot: Slot, quorum: Quorum, vetoless: int = 0) -> int | None:
     """Rule 6 as if f votes were enough."""
     for phase in slot.phases:
         for votes, value in ((phase.vote_ones, 1), (phase.vote_zeros, 0)):
             if votes and votes.bit_count() >= quorum.faults:
                 return value
-    return decision(slot, quorum)
+    return decision(slot, quorum, vetoless)
 
 
 def vote_one_without_cover(

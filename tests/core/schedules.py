@@ -41,6 +41,7 @@ class Schedule:
     ) -> None:
         rounds_max = 16 if lane_off_after >= 5.0 else 4  # few: epochs begin soon
         self.world = kind(total, faults, data, seed, rounds_max, lane_off_after)
+        self.world.takes_vetoes = seed % 3 > 0
         self.choose = self.world.random
         self.mood = Mood(
             self.choose.choice([0.0, 0.0, 0.05, 0.3]),
@@ -291,6 +292,42 @@ class LeaseSchedule(Schedule):
                 self.world.flight.append((sender, receiver, message))
             else:
                 self.world.hand_over(sender, receiver, message)
+
+
+def without_vetoes(schedule: Schedule) -> World:
+    """Run a schedule in which some replicas have no veto all the time, though they are back. Then
+    f others stay down, and the rest has to settle all that is open."""
+    world, choose = schedule.world, schedule.choose
+    world.takes_vetoes = world.keeps_lanes_off = True
+    gone = choose.sample(world.nodes, choose.randint(1, world.quorum.faults))
+    others = [node for node in world.nodes if node not in gone]
+    for node in gone:
+        node.crash()
+    world.settle(2.0)
+    for number in range(2 * world.rounds_max):  # until that is in force
+        world.propose(others[0].lane, b"before%d" % number)
+        world.settle(0.02)
+    assert world.lanes.newest.vetoless == sum(1 << node.lane for node in gone)
+    assert world.acknowledged // world.quorum.total > world.lanes.newest.first
+    for node in gone:
+        node.start()
+    world.settle(0.5)
+    schedule.run(choose.choice((30, 100, 400)))
+    world.check_coverage()
+    schedule.heal()
+    if not world.wiped:  # who has no memory needs f+1 others that have theirs
+        for node in world.nodes:
+            if node.replica is None:
+                node.start()
+        for node in choose.sample(others, world.quorum.faults):
+            node.crash()
+    world.settle()
+    for node in world.alive():
+        assert node.replica.window.frontier > node.replica.window.highest_one, "a slot stays open"
+    world.keeps_lanes_off = False
+    world.settle()
+    check_settled(world)
+    return world
 
 
 def run_and_settle(

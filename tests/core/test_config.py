@@ -71,6 +71,17 @@ def test_which_changes_act(before: list[Change], change: Change, acts: bool) -> 
     assert configs.newest == (expected if acts else newest)
 
 
+def test_a_veto_is_lost_with_the_lane_if_the_change_says_so_and_comes_back_with_it() -> None:
+    changes = [Change(2, False, 0, vetoless=True), Change(1, False, 1), Change(2, True, 2)]
+    configs = switched(*enumerate(changes), faults=2)
+    assert [config.vetoless for config in configs.known] == [0, 0b100, 0b100, 0]
+
+
+def test_beyond_the_window_everybody_may_have_a_veto_again() -> None:
+    window = Window(3, 4, 10 * 3, switched((3, Change(2, False, 0, vetoless=True))))
+    assert [window.vetoless(round_) for round_ in (10, 14, 15)] == [0b100, 0b100, 0]
+
+
 def test_no_lane_is_switched_off_where_no_replica_may_fail() -> None:
     assert Configs(0, 4).apply(Change(1, False, 0), 0) is None
 

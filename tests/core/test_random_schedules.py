@@ -15,8 +15,10 @@ from tests.core.schedules import (
     LeaseSchedule,
     LossSchedule,
     ReadSchedule,
+    Schedule,
     run_and_settle,
     settled,
+    without_vetoes,
 )
 
 SEEDS = int(os.environ.get("RACOS_SEEDS", "6"))
@@ -60,6 +62,15 @@ def test_replicas_that_lose_their_disks_never_deny_what_they_said(
         assert not any(node.is_lost for node in world.nodes)
         lost += world.wiped
     assert lost
+
+
+@pytest.mark.parametrize("kind", [Schedule, LossSchedule])
+@pytest.mark.parametrize("shape", [shape for shape in SHAPES if shape[1]], ids=str)
+def test_replicas_without_a_veto_agree_and_help_to_settle(
+    shape: tuple[int, int, int], kind: type[Schedule]
+) -> None:
+    for seed in range(SEEDS):
+        without_vetoes(kind(*shape, seed, lane_off_after=0.15))
 
 
 @pytest.mark.parametrize("shape", SHAPES[1:], ids=str)

@@ -169,7 +169,8 @@ class Node:
         for position, _ in self.applied:
             slot = divmod(position, self.world.quorum.total)
             batch = self.batches[position]
-            if self.said.fragments.get(slot) or not batch.coded:
+            held = self.said.fragments.get(slot, 0)
+            if held.bit_count() >= self.world.quorum.data or not batch.coded:
                 continue
             others = [peer.said.fragments.get(slot, 0) for peer in self.world.alive()]
             if len({index for mask in others for index in bits(mask)}) < self.world.quorum.data:
@@ -218,7 +219,8 @@ class Node:
 
     def _take_back(self, effects: Effects) -> None:
         """Changes are proposed again at once; the other null batches are left to the test."""
-        self.wish = effects.wish or self.wish
+        if (wish := effects.wish) is not None:
+            self.wish = wish._replace(vetoless=self.world.takes_vetoes and not wish.on)
         for position, payload in effects.rejected:
             change = change_of(payload.descriptor)
             self.wish = change or self.wish
@@ -227,6 +229,8 @@ class Node:
 
     def _propose_wish(self) -> None:
         assert self.replica is not None
+        if self.wish is not None and self.wish.on and self.world.keeps_lanes_off:
+            return
         if self.wish is not None and self.replica.can_propose():
             wish, self.wish = self.wish, None
             self.world.propose(self.lane, change_payload(wish).descriptor, coded=False)
@@ -318,6 +322,8 @@ class World:
     """n replicas, a seeded scheduler, and the invariants."""
 
     dry_steps_max = 100  # rounds of messages until nothing is left to say at one moment
+    takes_vetoes = False  # of replicas whose lanes are switched off
+    keeps_lanes_off = False  # also of those who are back
 
     def __init__(
         self,
@@ -489,10 +495,12 @@ class World:
         for position in self.decided:
             slot = divmod(position, self.quorum.total)
             # A disk that is lost is one of the f.
-            held = [node.said.fragments.get(slot, 0) for node in self.nodes if not node.is_lost]
+            logs = [node.said.fragments for node in self.nodes if not node.is_lost]
             coded = any(
                 node.batches[position].coded for node in self.nodes if position in node.batches
             )
+            # One that is inline is whole in a log that has it from the history, too.
+            held = [log.get(slot, 0) if coded else int(slot in log) for log in logs]
             for lucky in combinations(held, self.quorum.answers):
                 union = 0
                 for mask in lucky:

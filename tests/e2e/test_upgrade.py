@@ -5,13 +5,14 @@ from __future__ import annotations
 import hashlib
 import subprocess
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import grpc
 import pytest
 
-from cluster.supervisor import LocalCluster, NodeSpec
+from cluster.supervisor import LocalCluster, NodeSpec, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import AuthStub, ClusterStub, KVStub, LeaseStub, MaintenanceStub
 from tests.compat.endpoints import channel
@@ -45,8 +46,8 @@ def source_of(commit: str, tree: Path) -> Path:
 class Upgraded(LocalCluster):
     """Members run the old source until they are named in `new`."""
 
-    def __init__(self, old: Path, nodes: int = 3) -> None:
-        super().__init__(nodes)
+    def __init__(self, old: Path, nodes: int = 3, flags: Sequence[str] = ()) -> None:
+        super().__init__(nodes, flags=flags)
         self.old = old
         self.new: set[str] = set()
 
@@ -154,6 +155,61 @@ def test_members_of_the_first_version_are_replaced_one_by_one(first_version: Pat
                 pb.LeaseTimeToLiveRequest(ID=7, keys=True), timeout=PATIENCE
             )
             assert len(lease.keys) == len(range(0, written, 5))
+
+
+def wait_until(holds):
+    deadline = time.monotonic() + PATIENCE
+    while not holds():
+        assert time.monotonic() < deadline, "it does not come about"
+        time.sleep(0.02)
+
+
+def test_the_first_version_keeps_its_veto_or_stops(first_version):
+    """It would say 0 where the others count on it not to."""
+
+    def write(count):
+        with channel(cluster.endpoint("n1")) as open_channel:
+            for number in count:
+                KVStub(open_channel).Put(put(number), timeout=PATIENCE)
+
+    def lose_lane():
+        cluster.stop("n3")
+        wait_until(lambda: cluster.lanes_off() == {"n3"})
+
+    def come_back():
+        cluster.start("n3")
+        cluster.wait_ready()
+        wait_until(lambda: cluster.lanes_off() == set())
+
+    with Upgraded(first_version, flags=("--lane-off-after=300ms",)) as cluster:
+        with channel(cluster.endpoint("n1")) as open_channel:
+            LeaseStub(open_channel).LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=600))
+        cluster.stop("n3")
+        wait_until(lambda: "lane.off" in cluster.log_path("n1").read_text())
+        write(range(3))
+        for name in ("n1", "n2"):  # their directories have epochs as that version writes them
+            cluster.stop(name)
+            cluster.new.add(name)
+            cluster.start(name)
+        write(range(3, 6))
+        assert cluster.lanes_off() == {"n3"}
+        come_back()
+        lose_lane()
+        come_back()
+        assert len(list(everything(cluster, 6))) == 3
+
+        cluster.stop("n3")
+        cluster.new.add("n3")
+        come_back()
+        lose_lane()
+        write(range(6, 9))
+        cluster.new.remove("n3")
+        cluster.start("n3")
+        wait_until(lambda: cluster.state("n3") is not State.RUNNING)
+        assert "a command of unknown kind" in cluster.log_path("n3").read_text()
+        cluster.new.add("n3")
+        come_back()
+        assert len(set(everything(cluster, 9))) == 1
 
 
 def test_members_that_know_less_shorthand_work_beside_new_ones(tmp_path):

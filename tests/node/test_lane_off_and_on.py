@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
+
 from racos.core.config import Config
 from racos.core.messages import State, Vote
 from racos.mvcc.command import Put
@@ -90,7 +92,7 @@ def test_lanes_stay_off_when_everybody_restarts() -> None:
     cluster = settled()
     pass_rounds(cluster, 1, 5)
     known = cluster.driver(0).replica.configs.newest
-    assert known == Config(1, known.first, 0b100)
+    assert known == Config(1, known.first, 0b100, vetoless=0b100)
     cluster.run(0.2)  # what was applied is written down lazily
     for lane in (0, 1):
         cluster.crash(lane)
@@ -142,3 +144,62 @@ def test_lanes_stay_off_when_the_index_is_rebuilt_and_then_started_from() -> Non
     driver = cluster.start(0)
     assert driver.applier.commands == 0, "it starts from the index"
     assert driver.replica.configs.newest == known
+
+
+# -- vetoes ------------------------------------------------------------------------------------
+
+SMALL, LARGE = b"v", bytes(range(200))
+
+
+def votes(cluster: Cluster) -> int:
+    counts = [cluster.driver(lane).replica.agreement.statistics for lane in cluster.alive()]
+    return sum(each["votes_1_no_zero"] for each in counts)
+
+
+@pytest.mark.parametrize("value", [SMALL, LARGE], ids=["inline", "coded"])
+@pytest.mark.parametrize(("dead", "total"), [((2,), 3), ((1,), 5), ((1, 3), 5)])
+def test_writes_need_no_vote_once_the_lanes_of_the_dead_are_off(dead, total, value) -> None:
+    cluster = settled(dead, total, total // 2)
+    pass_rounds(cluster, 0, W + 2)
+    cluster.run(0.1)
+    before = votes(cluster)
+    for lane in list(cluster.alive()) * 3:
+        cluster.do(lane, Put(b"k", value))
+    assert 0 < before == votes(cluster)
+
+
+@pytest.mark.parametrize("value", [SMALL, LARGE], ids=["inline", "coded"])
+def test_a_write_that_only_its_owner_knew_as_decided_outlives_it(value) -> None:
+    cluster = settled()
+    pass_rounds(cluster, 0, W + 2)
+    outcome = cluster.submit(0, Put(b"last", value))
+    cluster.step()
+    del cluster.flight[1:]  # the batch arrives, and its owner's STATE does not
+    cluster.run(0.01, outcome.done)
+    revision = outcome.get().revision
+    cluster.crash(0)
+    assert cluster.driver(1).store.revision < revision
+    cluster.start(2)
+    assert cluster.do(2, Put(b"next", value)).revision == revision + 1
+    assert cluster.value(2, b"last") == value
+
+
+@pytest.mark.parametrize("earlier", [1, 2], ids=["one that stays", "the one that is gone"])
+def test_beside_a_member_of_an_earlier_version_nobody_loses_its_veto(earlier) -> None:
+    cluster = Cluster(3, 1, 2, lane_off_after=AFTER)
+    cluster.run(0.2)
+    cluster.driver(0).on_messages(earlier, [wire.Hello("earlier", (), vetoes=False)])
+    cluster.crash(2)
+    cluster.run(3.0, lambda: off(cluster, 0) == 0b100)
+    assert cluster.driver(0).replica.configs.newest.vetoless == 0
+
+
+def test_nor_beside_one_whose_version_is_not_known() -> None:
+    cluster = Cluster(3, 1, 2, lane_off_after=AFTER)
+    cluster.run(0.2)
+    for lane in range(3):
+        cluster.crash(lane)
+    for lane in (0, 1):
+        cluster.start(lane)
+    cluster.run(3.0, lambda: off(cluster, 0) == 0b100)
+    assert cluster.driver(0).replica.configs.newest.vetoless == 0

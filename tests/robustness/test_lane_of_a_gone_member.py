@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 SMALL_PUTS = Mix(0.1, 0, 0, sizes=(32,))
 W = 128  # rounds until a change is in force, and one more
+VOTED_ONE = 'racos_agreement_total{kind="voted_one"}'
 
 
 @pytest.fixture
@@ -90,10 +91,13 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
             "n3": "on",
         }
         await meter.pass_rounds(2 * W)
+        voted = -cluster.figure("n1", VOTED_ONE)
         rounds, nulls = await meter.pass_rounds(100)
+        voted += cluster.figure("n1", VOTED_ONE)
         print(told)
         print(f"dead, its lane off: {nulls:.0f} slots voted null in {rounds:.0f} rounds")
         assert nulls <= rounds / 4, "a busy machine may make a live member suspect for a moment"
+        assert voted <= rounds / 4, "likewise: nobody needs the dead member's word"
         await restart(cluster, [victim])
         ready = time.monotonic_ns()
         await wait_until(lambda: cluster.lanes_off() == set())
@@ -104,3 +108,20 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
     print(f"a call at {victim} ended {(first - ready) / 1e6:.0f} ms after it was ready")
     await assert_sound(cluster, load.operations)
     assert_time(gap, GAP_MS_MAX, "longest gap, ms")
+
+
+async def test_a_member_without_a_veto_steps_in_for_one_that_dies_amid_its_writes(
+    impatient: LocalCluster,
+) -> None:
+    cluster = impatient
+    async with Load(endpoints(cluster), mix=Mix(0.1, 0, 0, sizes=(32, 20_000))) as load:
+        await load.more_puts(10, cluster.names, PATIENCE)
+        await kill(cluster, ["n3"])
+        await wait_until(lambda: cluster.lanes_off() == {"n3"})
+        await Meter(cluster, "n1").pass_rounds(W + 20)
+        await kill(cluster, ["n1"])
+        await restart(cluster, ["n3"])
+        await load.more_puts(10, ["n2", "n3"], PATIENCE)
+        await restart(cluster, ["n1"])
+        await load.more_puts(10, cluster.names, PATIENCE)
+    await assert_sound(cluster, load.operations)

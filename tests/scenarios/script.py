@@ -6,9 +6,9 @@
 
 Commands (R is a replica, numbered as its lane; A and B may be `*`):
 
-    cluster n=3 f=1 k=2 [window=16] [off_after=5000]
+    cluster n=3 f=1 k=2 [window=16] [off_after=5000] [vetoless=0]
                                      a new cluster, reservations made; lanes are switched off after
-                                     so many ms of suspicion
+                                     so many ms of suspicion; with 1, their replicas lose their veto
     queue n=3 f=1 k=1                a new cluster of the queue engine
     propose R NAME [inline]          coded unless inline
     deliver|drop [A->B] [KIND]       of what is in flight now, in order
@@ -93,6 +93,7 @@ class Play:
         value = {key: int(number) for key, number in (word.split("=") for word in words)}
         window, off_after_ms = value.get("window", 16), value.get("off_after", 5000)
         self._stage = kind(value["n"], value["f"], value["k"], window, off_after_ms / 1000)
+        self._stage.takes_vetoes = bool(value.get("vetoless"))
 
     def _replicas(self, words: list[str]) -> list[int]:
         if words in ([], ["all"]):

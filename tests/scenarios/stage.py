@@ -168,7 +168,8 @@ class Stage(World):
         for position, slot in sorted(replica.window.slots.items()):
             if slot.decided is not None and position not in self._announced[lane]:
                 self._announced[lane].add(position)
-                reason = decision_text(slot, self.quorum.faults, self.quorum.everyone)
+                vetoless = replica.window.vetoless(slot.round)
+                reason = decision_text(slot, self.quorum.faults, self.quorum.everyone, vetoless)
                 news.setdefault((slot.lane, slot.decided, reason), []).append(slot.round)
         cost = " [delays {}, syncs {}]".format(*self._cost[lane]) if self._counting else ""
         for (owner, value, reason), rounds in news.items():

@@ -113,13 +113,16 @@ def record_text(record: Record) -> str | None:
             return None
 
 
-def decision_text(slot: Slot, faults: int, everyone: int) -> str:
+def decision_text(slot: Slot, faults: int, everyone: int, vetoless: int) -> str:
     """What a decision rests on, in the terms of rules 3 and 6."""
     for number, phase in enumerate(slot.phases):
         for voters in (phase.vote_ones, phase.vote_zeros):
             if voters.bit_count() > faults:
                 return f"votes of {members(voters)} in p{number}"
-    return "all said 1" if slot.phases[0].ones == everyone and slot.decided else "was told"
+    ones = slot.phases[0].ones
+    if not slot.decided or ones | vetoless != everyone:
+        return "was told"
+    return "all said 1" if ones == everyone else "all with a veto said 1"
 
 
 def slot_text(slot: Slot, total: int) -> str:

@@ -16,9 +16,12 @@ N3 = Quorum(3, 1, 2)
 INLINE = Shape("inline", N3, coded=False)
 CODED = Shape("coded", N3, coded=True)
 NARROW = Shape("coded, never widened", N3, coded=True, spread=False)
+INLINE_OFF = INLINE._replace(vetoless=0b100)
+CODED_OFF = CODED._replace(vetoless=0b100)
 
 promise = Outbox.promise
 cover = Quorum.cover
+say_zero = agreement.Agreement.say_zero
 
 
 def said_at_once(self: Outbox, record: Record, message: Message) -> None:
@@ -39,6 +42,24 @@ def zero_of_a_holder(self: agreement.Agreement, slot: Slot) -> None:
         self._say_state(slot, 0, 0)
 
 
+def zero_without_a_veto(self: agreement.Agreement, slot: Slot) -> None:
+    """It does not wait for another's 0."""
+    if slot.decided is None and slot.promised_state < 0 and not slot.recorded:
+        slot.promised_state = 0
+        self._say_state(slot, 0, 0)
+
+
+def no_zero_without_a_veto(self: agreement.Agreement, slot: Slot) -> None:
+    """Not even after another's."""
+    if not self._window.vetoless(slot.round) >> self.me & 1:
+        say_zero(self, slot)
+
+
+def one_with_any_fragment(self: agreement.Agreement, _slot: Slot, held: int) -> int:
+    """As where all have a veto."""
+    return 0 if held else self.quorum.share(self.me, 1)
+
+
 def vote_without_its_own(
     slot: Slot, quorum: Quorum, me: int, *, absent: int, wait_rest: bool, wait_cover: bool
 ) -> one_slot.Verdict:
@@ -56,6 +77,9 @@ BREAKS: list[tuple[str, type | object, str, Callable[..., object], Shape, tuple[
     ("f votes", agreement, "decision", one_slot.decision_of_f_votes, INLINE, ("P-1", "P-7")),
     ("holder", agreement.Agreement, "say_zero", zero_of_a_holder, INLINE, ("P-5",)),
     ("own state", agreement, "vote", vote_without_its_own, INLINE, ("P-5",)),
+    ("veto", agreement.Agreement, "say_zero", zero_without_a_veto, INLINE_OFF, ("P-1",)),
+    ("no 0", agreement.Agreement, "say_zero", no_zero_without_a_veto, INLINE_OFF, ("stuck",)),
+    ("narrow", agreement.Agreement, "_wanted_first", one_with_any_fragment, CODED_OFF, ("stuck",)),
     ("said early", Outbox, "promise", said_at_once, INLINE, ("P-5",)),
     ("cover", Quorum, "cover", cover_of_one_loss_less, CODED, ("P-7",)),
 ]

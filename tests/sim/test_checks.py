@@ -87,6 +87,15 @@ def test_whoever_spoke_of_it_before_is_told() -> None:
         check.applied([(4 * 3, OFF)])
 
 
+def test_the_first_zero_of_a_replica_without_a_veto_is_told() -> None:
+    check = Lanes(3, 1, 8)
+    check.applied([(4 * 3, Payload(config_changes.encode(Change(2, False, 0, vetoless=True))))])
+    check.wrote(1, [StateRecord(0, 13, 13, 0, 0)])
+    check.wrote(2, [StateRecord(0, 12, 13, 0, 0)])
+    with pytest.raises(Violation, match=r"n2 has no veto, and is the first to say 0 about r14\.l0"):
+        check.wrote(2, [StateRecord(0, 14, 14, 0, 0)])
+
+
 def test_a_replica_that_believes_in_other_epochs_is_told() -> None:
     check = switched_off()
     check.look(0, [Config(), OFF_FROM])

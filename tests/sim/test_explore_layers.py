@@ -13,7 +13,7 @@ from racos.sim.explore_layers import Layered, Log
 from racos.sim.explore_rules import NOTHING
 from racos.sim.forgetful import Forgetful
 from racos.sim.local import Durable
-from tests.sim.breaks import BREAKS, CODED, INLINE
+from tests.sim.breaks import BREAKS, CODED, CODED_OFF, INLINE, INLINE_OFF
 
 
 @pytest.mark.slow
@@ -23,8 +23,11 @@ from tests.sim.breaks import BREAKS, CODED, INLINE
         (INLINE, 200),
         (CODED, 500),
         (INLINE._replace(quorum=Quorum(4, 1, 3)), 400),
+        (INLINE_OFF, 200),
+        (CODED_OFF, 300),
+        (INLINE._replace(quorum=Quorum(5, 2, 3), vetoless=0b11000), 2000),
     ],
-    ids=["n3 inline", "n3 coded", "n4 inline"],
+    ids=["n3 inline", "n3 coded", "n4 inline", "n3 inline off", "n3 coded off", "n5 inline off"],
 )
 def test_all_phases_under_any_crashes(shape: Shape, fewest: int) -> None:
     layered = Layered(shape)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from math import inf
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from racos.core.generations import Regroup
@@ -17,6 +18,7 @@ from racos.core.settings import Settings
 from racos.mvcc.members.commands import MembersSettled
 from racos.mvcc.members.regrouping import changes_voters
 from racos.mvcc.members.table import Members
+from racos.node.peers.versions import all_know
 from racos.node.requests import batch_codec
 from racos.node.requests.batcher import Proposal, Unheard
 
@@ -115,18 +117,8 @@ class Planner:
         )
 
     def knows_pairs(self) -> bool:
-        """Whether all members would take a change to two votes, or from them, alike. One that has
-        never begun has no say: it will take the state."""
-        driver = self._driver
-        everyone = driver.store.members.members.everyone
-        if not everyone:  # they are those who founded the cluster
-            return sum([hello.pairs for hello in driver.hellos.values()]) == driver.quorum.total - 1
-        said = {hello.member_id: hello.pairs for hello in driver.hellos.values()}
-        return all(
-            said.get(occupant.id, not occupant.name)
-            for occupant in everyone
-            if occupant is not None and occupant.id != driver.member_id
-        )
+        """Whether all members would take a change to two votes, or from them, alike."""
+        return all_know(self._driver, attrgetter("pairs"))
 
     @property
     def is_due(self) -> bool:

@@ -31,6 +31,10 @@ LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
 _CONFIG = Struct("<QqQ")  # epoch, first round, bit set of lanes that are off
+# Format 2 of the epochs: this number, then each with the bit set of those without a veto. Its
+# length is odd, so that earlier versions, which would use a veto that is lost, cannot read it.
+_FORMAT_2 = b"\x02"
+_CONFIG_2 = Struct("<QqQQ")
 
 
 class Flushes(NamedTuple):
@@ -81,11 +85,20 @@ def write_applied(shelf: Shelf, position: int, sequence: int) -> None:
 def read_configs(shelf: Readable) -> tuple[Config, ...]:
     """The epochs known when the index was written."""
     data = shelf.get(CONFIGS)
-    return (Config(),) if data is None else tuple(map(Config._make, _CONFIG.iter_unpack(data)))
+    if data is None:
+        return (Config(),)
+    is_2 = len(data) % 2 and data.startswith(_FORMAT_2)
+    entries = _CONFIG_2.iter_unpack(data[1:]) if is_2 else _CONFIG.iter_unpack(data)
+    return tuple([Config(*entry) for entry in entries])
 
 
 def write_configs(shelf: Shelf, known: Sequence[Config]) -> None:
-    shelf.put(CONFIGS, b"".join([_CONFIG.pack(*config) for config in known]))
+    """In the first format that can say it, so that earlier versions go on where they can."""
+    if any(config.vetoless for config in known):
+        entries = [_FORMAT_2, *[_CONFIG_2.pack(*config) for config in known]]
+    else:
+        entries = [_CONFIG.pack(each.epoch, each.first, each.off) for each in known]
+    shelf.put(CONFIGS, b"".join(entries))
 
 
 class Checkpoint:

@@ -79,6 +79,7 @@ class Hello(NamedTuple):
     sync_micros: int = 0  # these three: see racos.node.stragglers
     trip_micros: int = 0
     pause_micros: int = 0
+    vetoes: bool = True  # it knows that a member whose lane is off may lose its veto
 
 
 class Behind(NamedTuple):
@@ -302,7 +303,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.short_kinds = hello.short_kinds
     frame.hello.member_id = hello.member_id
     frame.hello.life = hello.life
-    frame.hello.pairs = hello.pairs
+    frame.hello.pairs, frame.hello.vetoes = hello.pairs, hello.vetoes
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
     frame.hello.pause_micros = hello.pause_micros
     frame.hello.SetInParent()
@@ -581,7 +582,7 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
-    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times)]
+    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, hello.vetoes)]
 
 
 def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:

@@ -9,7 +9,10 @@ from racos.core.config import Change
 from racos.core.generations import Regroup
 from racos.pb import batch_pb2 as pb
 
-_KINDS = ("lane_off", "lane_on")  # by Change.on
+# By `Change.on` and `.vetoless`. The third is a kind, and no field of the first: an earlier version
+# would pass over a field, and use the veto that it has lost.
+_KINDS = {(False, False): "lane_off", (True, False): "lane_on", (False, True): "lane_off_vetoless"}
+_MEANINGS = {kind: meaning for meaning, kind in _KINDS.items()}
 
 
 def encode(change: Change | Regroup) -> bytes:
@@ -24,7 +27,7 @@ def encode(change: Change | Regroup) -> bytes:
         regroup.informed.extend(change.informed)
         regroup.pairs = change.pairs
         return batch.SerializeToString()
-    command = getattr(batch.commands.add(), _KINDS[change.on])
+    command = getattr(batch.commands.add(), _KINDS[change.on, change.vetoless])
     command.SetInParent()  # a message of zeros is still there
     command.lane, command.epoch = change.lane, change.epoch
     return batch.SerializeToString()
@@ -39,7 +42,8 @@ def found_in(batch: pb.Batch) -> Change | Regroup | None:
         regroup = batch.commands[0].regroup
         ready = tuple([(each.id, each.directory) for each in regroup.ready])
         return Regroup(regroup.generation, ready, tuple(regroup.informed), regroup.pairs)
-    if kind not in _KINDS:
+    if kind not in _MEANINGS:
         return None
+    on, vetoless = _MEANINGS[kind]
     command = getattr(batch.commands[0], kind)
-    return Change(command.lane, kind == "lane_on", command.epoch)
+    return Change(command.lane, on, command.epoch, vetoless)
