@@ -26,6 +26,12 @@ _VOTE_MICROS: Final = 4000  # and its work, and that for the wider batches
 # Rounds that pass among near members, at most: a far one passes over those of a round trip at once.
 _ROUND_MICROS: Final = 1000
 _AHEAD_SHARE: Final = 3 / 8  # of the window, at most: two batches of its own have to fit in
+_EVENTS: Final = {  # in the log, by cause
+    None: "member.waited_for round_trip_ms",
+    "distance": "member.far round_trip_ms",
+    "pauses": "member.paused pause_ms",
+    "disk": "disk.uneven sync_ms",
+}
 
 
 class Writes(NamedTuple):
@@ -88,13 +94,9 @@ class Stragglers:
             self._world.report(f"{event} sync_ms={syncs[me] / 1000:g}")
         if (far ^ peers.far) >> me & 1:
             own = hellos[me]
-            if not far >> me & 1:
-                self._world.report(f"member.waited_for round_trip_ms={own.trip_micros // 1000}")
-            elif own.pause_micros > own.trip_micros:
-                event = "disk.uneven sync_ms" if self._is_the_disk else "member.paused pause_ms"
-                self._world.report(f"{event}={own.pause_micros // 1000}")
-            else:
-                self._world.report(f"member.far round_trip_ms={own.trip_micros // 1000}")
+            cause = self._cause(own) if far >> me & 1 else None
+            micros = own.pause_micros if cause in ("disk", "pauses") else own.trip_micros
+            self._world.report(f"{_EVENTS[cause]}={micros // 1000}")
         peers.slower, peers.far, peers.ahead = slow, far, 0
         if far >> me & 1:
             most = int(_AHEAD_SHARE * self._settings.rounds_max)
@@ -105,9 +107,14 @@ class Stragglers:
         me = self._settings.lane
         found = {"disk": bool(peers.slower >> me & 1), "distance": False, "pauses": False}
         if own is not None and peers.far >> me & 1:
-            cause = "disk" if self._is_the_disk else "pauses"
-            found[cause if own.pause_micros > own.trip_micros else "distance"] = True
+            found[self._cause(own)] = True
         return found
+
+    def _cause(self, own: Hello) -> str:
+        """Of this member's counting as far."""
+        if own.pause_micros <= own.trip_micros:
+            return "distance"
+        return "disk" if self._is_the_disk else "pauses"
 
 
 def to_say(seconds: float, said: int) -> int:
