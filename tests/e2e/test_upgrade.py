@@ -184,8 +184,7 @@ def test_the_first_version_keeps_its_veto_or_stops(first_version):
     with Upgraded(first_version, flags=("--lane-off-after=300ms",)) as cluster:
         with channel(cluster.endpoint("n1")) as open_channel:
             LeaseStub(open_channel).LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=600))
-        cluster.stop("n3")
-        wait_until(lambda: "lane.off" in cluster.log_path("n1").read_text())
+        lose_lane()
         write(range(3))
         for name in ("n1", "n2"):  # their directories have epochs as that version writes them
             cluster.stop(name)
@@ -198,7 +197,7 @@ def test_the_first_version_keeps_its_veto_or_stops(first_version):
         come_back()
         assert len(list(everything(cluster, 6))) == 3
 
-        cluster.stop("n3")
+        lose_lane()
         cluster.new.add("n3")
         come_back()
         lose_lane()
