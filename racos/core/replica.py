@@ -221,8 +221,7 @@ class Replica:
             lane, first, last, phase, value, held = message
             if value and not phase and first == last:
                 slot = self.window.slots.get(first * self.quorum.total + lane)
-                is_on = self.configs.plain or slot is None or not self.window.is_off(lane, first)
-                if slot is not None and slot.decided is None and is_on:
+                if slot is not None and slot.decided is None:
                     if self.agreement.take_one(slot, sender, held):
                         self.stirred = True
                     return

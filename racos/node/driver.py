@@ -432,13 +432,19 @@ class Driver:
             if proposal is not None:
                 self.batcher.put_back(proposal)
         if (wish := effects.wish) is not None:
-            if not wish.on and all_know(self, attrgetter("vetoes")):  # else one would stop at it
+            if not wish.on and self._all_know_vetoes():
                 wish = wish._replace(vetoless=True)
             self.batcher.put_back(Proposal(batch_codec.prepare_change(wish), (), inf))
         for position, mask in effects.rebuilds:
             rebuild_open(self.replica, self._load_needed, self.codec, self._report, position, mask)
         if effects.reads:
             self.applier.after(lambda: self._finish(effects.reads))
+
+    def _all_know_vetoes(self) -> bool:
+        """Whether no member would stop at a change that takes one. Where the index has such an
+        epoch, all had to read it, also those that were not heard since this start."""
+        was_taken = any(config.vetoless for config in self.keeper.configs.known)
+        return was_taken or all_know(self, attrgetter("vetoes"))
 
     def _decided(self, position: int, payload: Payload) -> None:
         """A batch's turn has come."""
@@ -489,9 +495,9 @@ class Driver:
         if config is not None:
             self.keeper.changed(change, position)
             name = "on" if change.on else "off"
-            self._report(
-                f"lane.{name} lane={change.lane} epoch={config.epoch} from_round={config.first}"
-            )
+            told = f"lane={change.lane} epoch={config.epoch} from_round={config.first}"
+            veto = "" if change.on else " veto=lost" if change.vetoless else " veto=kept"
+            self._report(f"lane.{name} {told}{veto}")
 
     def _note_applied(self, position: int) -> None:
         self.catalog.note_applied(position)

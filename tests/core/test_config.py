@@ -10,6 +10,7 @@ from racos.core.messages import (
     AppliedRecord,
     Ask,
     Beat,
+    Pay,
     Payload,
     PayRecord,
     Probe,
@@ -240,3 +241,14 @@ def test_one_that_hears_of_a_newer_epoch_asks_for_the_history() -> None:
     assert (1, Ask(1)) in made.take_effects().sends
     made.receive(1, Beat(7, 21, 0, 1))
     assert not [message for _, message in made.take_effects().sends if isinstance(message, Ask)]
+
+
+def test_a_batch_is_wide_while_a_veto_is_lost_though_everybody_answers() -> None:
+    past = Recovered(3)
+    past.configs = (Config(1, 0, 0b100, vetoless=0b100),)
+    owner = Replica(Settings(Quorum(3, 1, 2), 0, b"secret"), 0.0, past)
+    owner.persisted(owner.take_effects().token)
+    owner.propose(Payload(b"batch", True, {index: [b"f"] for index in range(3)}))
+    effects = owner.take_effects()
+    assert [each.held for each in effects.records if type(each) is PayRecord] == [0b011]
+    assert [each.held for _, each in effects.sends if type(each) is Pay] == [0b110, 0b101]

@@ -194,12 +194,27 @@ def test_beside_a_member_of_an_earlier_version_nobody_loses_its_veto(earlier) ->
     assert cluster.driver(0).replica.configs.newest.vetoless == 0
 
 
+def restart_without(cluster: Cluster, lane: int) -> str:
+    """All crash, and that one stays down; what the others say when its lane is off."""
+    cluster.run(0.2)
+    for each in range(3):
+        cluster.crash(each)
+    for each in {0, 1, 2} - {lane}:
+        cluster.start(each)
+    cluster.run(3.0, lambda: all(off(cluster, each) == 1 << lane for each in cluster.alive()))
+    return cluster.reports[-1]
+
+
 def test_nor_beside_one_whose_version_is_not_known() -> None:
     cluster = Cluster(3, 1, 2, lane_off_after=AFTER)
-    cluster.run(0.2)
-    for lane in range(3):
-        cluster.crash(lane)
-    for lane in (0, 1):
-        cluster.start(lane)
-    cluster.run(3.0, lambda: off(cluster, 0) == 0b100)
+    assert restart_without(cluster, 2).endswith(" veto=kept")
     assert cluster.driver(0).replica.configs.newest.vetoless == 0
+
+
+def test_once_a_veto_was_lost_all_versions_are_known() -> None:
+    cluster = settled()
+    cluster.start(2)
+    cluster.do(2, Put(b"k", b"v"))
+    pass_rounds(cluster, 0, 3 * W)
+    assert restart_without(cluster, 1).endswith(" veto=lost")
+    assert cluster.driver(0).replica.configs.newest.vetoless == 0b010
