@@ -16,6 +16,7 @@ from racos.core.messages import (
     Probe,
     ProbeReply,
     Skip,
+    State,
     StateRecord,
 )
 from racos.core.quorum import Quorum
@@ -243,12 +244,39 @@ def test_one_that_hears_of_a_newer_epoch_asks_for_the_history() -> None:
     assert not [message for _, message in made.take_effects().sends if isinstance(message, Ask)]
 
 
-def test_a_batch_is_wide_while_a_veto_is_lost_though_everybody_answers() -> None:
+def beside_a_lost_veto(lane: int) -> Replica:
+    """One of three, of which the last has none."""
     past = Recovered(3)
     past.configs = (Config(1, 0, 0b100, vetoless=0b100),)
-    owner = Replica(Settings(Quorum(3, 1, 2), 0, b"secret"), 0.0, past)
+    return Replica(Settings(Quorum(3, 1, 2), lane, b"secret"), 0.0, past)
+
+
+def test_a_batch_is_wide_while_a_veto_is_lost_though_everybody_answers() -> None:
+    owner = beside_a_lost_veto(0)
     owner.persisted(owner.take_effects().token)
     owner.propose(Payload(b"batch", True, {index: [b"f"] for index in range(3)}))
     effects = owner.take_effects()
     assert [each.held for each in effects.records if type(each) is PayRecord] == [0b011]
     assert [each.held for _, each in effects.sends if type(each) is Pay] == [0b110, 0b101]
+
+
+def test_a_narrow_share_is_no_reason_to_say_one_but_is_held_after_a_zero() -> None:
+    replica = beside_a_lost_veto(1)
+    narrow = Pay(0, 0, -1, Payload(b"batch", True, {1: [b"f"]}), 0b010)
+    replica.receive(0, narrow)
+    effects = replica.take_effects()
+    assert [each for each in effects.records if type(each) is PayRecord] == []
+    assert effects.rebuilds == [(0, 0b110)]
+    replica.agreement.say_zero(replica.window.slots[0])
+    replica.receive(0, narrow)
+    (record,) = [each for each in replica.take_effects().records if type(each) is PayRecord]
+    assert (record.held, record.says_one) == (0b010, False)
+
+
+def test_all_with_a_veto_decide_also_where_the_batch_comes_after_their_states() -> None:
+    replica, batch = beside_a_lost_veto(2), Payload(b"inline")
+    for sender in (0, 1):
+        replica.receive(sender, State(0, 0, 0, 0, 1, 1 << sender))
+    replica.receive(0, Pay(0, 0, -1, batch, 0b100))
+    assert replica.take_effects().applied == [(0, batch)]
+    assert replica.agreement.statistics["fast"] == 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections import Counter
 
 import pytest
@@ -10,9 +11,11 @@ from racos.core.config import Config
 from racos.core.messages import State, Vote
 from racos.mvcc.command import Put
 from racos.mvcc.shelf import MemoryShelf
+from racos.node.log.checkpoint import CONFIGS, read_configs, write_configs
 from racos.node.peers import wire
 from racos.node.peers.outbound import HOLD_SECONDS
 from tests.node.cluster import Cluster
+from tests.node.test_rot import rot
 
 AFTER = 0.5
 W = 128
@@ -168,9 +171,8 @@ def test_writes_need_no_vote_once_the_lanes_of_the_dead_are_off(dead, total, val
     assert 0 < before == votes(cluster)
 
 
-@pytest.mark.parametrize("value", [SMALL, LARGE], ids=["inline", "coded"])
-def test_a_write_that_only_its_owner_knew_as_decided_outlives_it(value) -> None:
-    cluster = settled()
+def last_write(cluster: Cluster, value: bytes) -> int:
+    """The revision of a write that only its owner knows as decided when it dies."""
     pass_rounds(cluster, 0, W + 2)
     outcome = cluster.submit(0, Put(b"last", value))
     cluster.step()
@@ -179,9 +181,25 @@ def test_a_write_that_only_its_owner_knew_as_decided_outlives_it(value) -> None:
     revision = outcome.get().revision
     cluster.crash(0)
     assert cluster.driver(1).store.revision < revision
+    return revision
+
+
+@pytest.mark.parametrize("value", [SMALL, LARGE], ids=["inline", "coded"])
+def test_a_write_that_only_its_owner_knew_as_decided_outlives_it(value) -> None:
+    cluster = settled()
+    revision = last_write(cluster, value)
     cluster.start(2)
     assert cluster.do(2, Put(b"next", value)).revision == revision + 1
     assert cluster.value(2, b"last") == value
+
+
+def test_also_if_a_fragment_of_it_has_rotted_on_the_only_other_disk() -> None:
+    cluster = settled()
+    revision = last_write(cluster, LARGE)
+    assert rot(cluster, 1, bytes(cluster.codec.encode(LARGE)[2])) == 1
+    cluster.start(2)
+    assert cluster.do(2, Put(b"next", SMALL)).revision == revision + 1
+    assert cluster.value(2, b"last") == LARGE
 
 
 @pytest.mark.parametrize("earlier", [1, 2], ids=["one that stays", "the one that is gone"])
@@ -218,3 +236,13 @@ def test_once_a_veto_was_lost_all_versions_are_known() -> None:
     pass_rounds(cluster, 0, 3 * W)
     assert restart_without(cluster, 1).endswith(" veto=lost")
     assert cluster.driver(0).replica.configs.newest.vetoless == 0b010
+
+
+@pytest.mark.parametrize("epoch", [1, 2, 258])
+def test_epochs_in_format_1_are_read_whatever_their_first_byte_and_stay_so(epoch) -> None:
+    shelf, data = MemoryShelf(), struct.pack("<QqQQqQ", epoch, 140, 0, epoch + 1, 300, 0b100)
+    shelf.put(CONFIGS, data)
+    known = read_configs(shelf)
+    assert known == (Config(epoch, 140, 0), Config(epoch + 1, 300, 0b100))
+    write_configs(shelf, known)
+    assert shelf.get(CONFIGS) == data

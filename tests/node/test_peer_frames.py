@@ -66,6 +66,7 @@ PLAIN: list[NodeMessage] = [
         sync_micros=1,
         trip_micros=2,
         pause_micros=2**32 - 1,
+        vetoes=False,
     ),
     Declined(bytes(16)),
     ReadAsk(1 << 61),
