@@ -43,7 +43,6 @@ class Patience(NamedTuple):
 class Agreement:
     __slots__ = (
         "_became_decided",
-        "_configs",
         "_cover_seconds",
         "_settled_at",
         "_waiting",
@@ -83,8 +82,7 @@ class Agreement:
         self.silent_upto = -1  # the highest round about which nothing is said: see `vow`
         self.rebuilds: list[tuple[int, int]] = []  # (position, fragments this replica should hold)
         self.statistics = {**dict.fromkeys(NAMES, 0), "phases": 0}  # see `transitions`
-        self._window = window
-        self._configs = window.configs  # `plain` is asked first: it spares a call for each STATE
+        self._window = window  # `configs.plain` is asked first: it spares a call for each STATE
         self._became_decided = became_decided
         self._waiting: dict[int, Slot] = {}
         self._cover_seconds = patience.cover
@@ -101,7 +99,7 @@ class Agreement:
             return
         new = held & ~slot.stored
         if not slot.recorded:
-            may_lack = payload.coded and not (held and self._configs.plain)
+            may_lack = payload.coded and not (held and self._window.configs.plain)
             if may_lack and (share := self._wanted_first(slot, held)):
                 self._want(slot, share)
                 return
@@ -184,7 +182,7 @@ class Agreement:
         votes = slot.promised_vote >= 0
         if not votes and (first.ones | first.zeros).bit_count() < self.quorum.answers:
             return False  # rules 3 and 4 want more of them
-        vetoless = 0 if self._configs.plain else self._window.vetoless(slot.round)
+        vetoless = 0 if self._window.configs.plain else self._window.vetoless(slot.round)
         value = decision(slot, self.quorum, vetoless)
         if value is not None:
             self._decide(slot, value, vetoless)
@@ -222,7 +220,7 @@ class Agreement:
         """Do what the slot's messages allow now."""
         if slot.decided is not None:
             return
-        vetoless = 0 if self._configs.plain else self._window.vetoless(slot.round)
+        vetoless = 0 if self._window.configs.plain else self._window.vetoless(slot.round)
         value = decision(slot, self.quorum, vetoless)
         if value is not None:
             self._decide(slot, value, vetoless)
@@ -360,7 +358,7 @@ class Agreement:
     def width(self, round_: int) -> int:
         """Fragments per replica for a new batch, so that those who answer, and have a veto, cover
         it."""
-        vetoless = 0 if self._configs.plain else self._window.vetoless(round_)
+        vetoless = 0 if self._window.configs.plain else self._window.vetoless(round_)
         return self._width_without(self.peers.absent(self.now) | vetoless)
 
     def _width_without(self, out: int) -> int:

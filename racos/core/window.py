@@ -83,7 +83,7 @@ class Window:
 
     def vetoless(self, round_: int) -> int:
         """Bit set of the replicas that are known to have no veto in that round."""
-        return self.configs.at(round_).vetoless if round_ <= self.reach else 0
+        return self.configs.at(round_).vetoless if self.within(round_) else 0
 
     def position(self, round_: int, lane: int) -> int:
         return round_ * self.total + lane

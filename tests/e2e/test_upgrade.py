@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import subprocess
 import threading
-import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from cluster.supervisor import LocalCluster, NodeSpec, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import AuthStub, ClusterStub, KVStub, LeaseStub, MaintenanceStub
 from tests.compat.endpoints import channel
+from tests.mqtt.processes import wait_until
 from tests.robustness.test_two_members import go_on_alone, make_two
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -157,13 +157,6 @@ def test_members_of_the_first_version_are_replaced_one_by_one(first_version: Pat
             assert len(lease.keys) == len(range(0, written, 5))
 
 
-def wait_until(holds):
-    deadline = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < deadline, "it does not come about"
-        time.sleep(0.02)
-
-
 def test_the_first_version_keeps_its_veto_or_stops(first_version):
     """It would say 0 where the others count on it not to."""
 
@@ -174,12 +167,12 @@ def test_the_first_version_keeps_its_veto_or_stops(first_version):
 
     def lose_lane():
         cluster.stop("n3")
-        wait_until(lambda: cluster.lanes_off() == {"n3"})
+        wait_until(lambda: cluster.lanes_off() == {"n3"}, "its lane is off", PATIENCE)
 
     def come_back():
         cluster.start("n3")
         cluster.wait_ready()
-        wait_until(lambda: cluster.lanes_off() == set())
+        wait_until(lambda: cluster.lanes_off() == set(), "its lane is on", PATIENCE)
 
     with Upgraded(first_version, flags=("--lane-off-after=300ms",)) as cluster:
         with channel(cluster.endpoint("n1")) as open_channel:
@@ -204,7 +197,7 @@ def test_the_first_version_keeps_its_veto_or_stops(first_version):
         write(range(6, 9))
         cluster.new.remove("n3")
         cluster.start("n3")
-        wait_until(lambda: cluster.state("n3") is not State.RUNNING)
+        wait_until(lambda: cluster.state("n3") is not State.RUNNING, "it stops", PATIENCE)
         assert "a command of unknown kind" in cluster.log_path("n3").read_text()
         cluster.new.add("n3")
         come_back()
