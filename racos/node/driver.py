@@ -169,6 +169,8 @@ class Driver:
         """Apply what the log had, and go on from the state that this leads to."""
         self.values.now = self._clock()
         self._apply()
+        # A peer may speak of states before the first turn, and their deadlines count from now.
+        self.keeper.tick(self._clock(), self.applier.position, is_closed=False)
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
         self.copies = Copies(self, world.can_spare)
         self._members = self.store.members.members

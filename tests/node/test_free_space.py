@@ -88,6 +88,14 @@ def test_short_and_well_again_with_some_distance_between() -> None:
     assert not site.short()
 
 
+def test_a_disk_ceases_to_be_ample_long_before_it_is_short():
+    site = Site()
+    assert site.room.is_ample
+    site.leave(2 * SIZES.low)
+    site.look()
+    assert (site.room.is_ample, site.short()) == (False, False)
+
+
 def test_it_looks_once_a_second_or_when_much_was_written() -> None:
     site = Site()
     site.leave(0)

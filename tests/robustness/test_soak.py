@@ -189,6 +189,8 @@ def test_a_short_campaign(tmp_path: Path, auth: bool) -> None:
     assert re.fullmatch(r"\d{4}-\d\d-\d\d\t\S+\t3\t0\.\d\t\d+\tkilled:[12]\t\d+", figures)
     assert result == ("ok (with users)\n" if auth else "ok\n")
     assert not re.search(r" 0 leases", lines[0])
+    # One for each fault; with so little history a member may also fall behind by a hiccup.
+    assert int(figures.rpartition("\t")[2]) <= 6
 
 
 @pytest.mark.slow

@@ -86,6 +86,11 @@ class Room:
         return self.free_bytes < self.sizes.cramped or not self._ballast.is_whole
 
     @property
+    def is_ample(self) -> bool:
+        """Whether what only saves work can still be given up well before the disk is short."""
+        return self.free_bytes >= 3 * self.sizes.low
+
+    @property
     def state(self) -> str:
         return "short" if self.is_short else "well"
 

@@ -173,9 +173,9 @@ class Guests:
                 tell(peer, wire.Behind(max(1, self._generations.newest.start_position)))
                 return
             end = min(end, known[guest.generation].end_position)
-        if position < catalog.past.told_from:
-            tell(peer, wire.Behind(catalog.past.told_from))
-        elif position < end:
+        if not self._driver.keeper.remembers(peer, position):
+            return
+        if position < end:
             chunk = catalog.chunk(position, end)
             batches = tuple([each for each in chunk.batches if each[0] < end])
             if position < min(chunk.end, end):

@@ -46,6 +46,7 @@ class Space(NamedTuple):
     live_share_max: float = 0.5  # a segment of which more is needed is left alone
     history_bytes: int = 256 << 20  # of log kept for replicas that are away
     grace_seconds: float = GRACE_SECONDS  # in which values nobody refers to are still served
+    held_bytes: int = 4 << 30  # of log kept beyond the history, for replicas that take the state
 
 
 class SpaceStatistics(NamedTuple):
@@ -116,16 +117,14 @@ class Cleaner:
         self._removed_segments = self._removed_bytes = 0
         self._rewritten = self._copied = self._damaged = 0
 
-    def floor(self, frontiers: int, own: int) -> int:
-        """Position below which history may go: all replicas said that they are past it, or it takes
-        more than `history_bytes` to keep it for one that is not.
-        """
+    def floor(self, size_bytes: int) -> int:
+        """Position below which history has to go if no more than so much log is to be kept."""
         kept = 0
         for number in reversed(self._log.segments):
             kept += self._log.segment_size(number)
-            if kept > self.limits.history_bytes:
-                return min(own, max(frontiers, self._retention.highest(number) + 1))
-        return min(own, frontiers)
+            if kept > size_bytes:
+                return self._retention.highest(number) + 1
+        return 0
 
     def tick(self, now: float, *, may_copy: bool = True) -> None:
         """Some work; call it when the index has no open step."""

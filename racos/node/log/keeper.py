@@ -12,7 +12,7 @@ from typing import Protocol, TypeAlias
 
 from racos.core.config import Change, Configs
 from racos.core.effects import Chunk
-from racos.core.messages import AppliedRecord, PayRecord, Record
+from racos.core.messages import AppliedRecord, Ask, PayRecord, Record
 from racos.mvcc.command import CodedValue
 from racos.node.common import Common
 from racos.node.engines import Kit
@@ -21,6 +21,7 @@ from racos.node.log.catalog import Catalog
 from racos.node.log.checkpoint import Checkpoint, read_applied, write_configs
 from racos.node.log.cleaner import Cleaner, SpaceStatistics
 from racos.node.log.descriptors import Descriptors
+from racos.node.log.holds import Holds
 from racos.node.log.known_damage import KnownDamage
 from racos.node.log.records import values_per_fragment
 from racos.node.log.retention import Retention
@@ -49,7 +50,9 @@ class Keeper:
         "_asked",
         "_changes",
         "_forgets",
+        "_holds",
         "_log",
+        "_me",
         "_replayed",
         "_send",
         "_shelf",
@@ -59,6 +62,7 @@ class Keeper:
         "configs",
         "descriptors",
         "is_cramped",
+        "may_hold",
         "receiver",
         "retention",
         "scrubber",
@@ -79,6 +83,7 @@ class Keeper:
         sender: Sender,
         receiver: Receiver,
     ) -> None:
+        self._me = common.me
         self._total = common.quorum.total
         self._log = common.log
         self._shelf = common.shelf
@@ -88,6 +93,8 @@ class Keeper:
         self._replayed = False  # all of the log that a start reads
         self._applied = read_applied(common.shelf).position  # below it the index has all applied
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
+        self.may_hold = True  # there is disk to spare for `_holds`
+        self._holds = Holds()
         self._forgets = kit.forgets
         self.descriptors = Descriptors(common, catalog, writer)
         self.configs = configs
@@ -159,12 +166,19 @@ class Keeper:
 
     def serve(self, peer: int, position: int, frontier: int) -> None:
         """A peer is stuck at a slot that is decided here: history, if it is remembered."""
-        if position < self.catalog.past.told_from:
-            self._send(peer, Behind(self.catalog.past.told_from))
+        if not self.remembers(peer, position):
             return
         chunk = self.catalog.chunk(position, frontier)
         if chunk.end > position:
             self._send(peer, chunk)
+
+    def remembers(self, peer: int, position: int) -> bool:
+        """Whether the history that a peer asks for can be told; if not, the peer hears that."""
+        self._holds.asked(peer, position, self.catalog.now)
+        is_known = position >= self.catalog.past.told_from
+        if not is_known:
+            self._send(peer, Behind(self.catalog.past.told_from))
+        return is_known
 
     def on_message(self, sender: int, message: ForKeeper, frontier: int) -> None:
         if isinstance(message, StateRequest):
@@ -175,8 +189,11 @@ class Keeper:
             self.descriptors.serve(sender, message)
         elif isinstance(message, DescriptorReply):
             self.descriptors.take(sender, message)
-        else:
-            self.receiver.behind(sender, message, frontier)
+        elif self.receiver.behind(sender, message, frontier) and self._forgets:
+            # Another may remember more: above all the one whose state this replica has taken.
+            for lane in range(self._total):
+                if lane not in (sender, self._me):
+                    self._send(lane, Ask(frontier))
 
     def _answer(self, peer: int, request: StateRequest, frontier: int) -> None:
         """Part of the state; later, if it cannot be had now (see `Sender.answer`)."""
@@ -184,8 +201,10 @@ class Keeper:
         chunk = self.sender.answer(peer, request, frontier)
         if chunk is None:
             self._asked[peer] = request
-        else:
-            self._send(peer, chunk)
+            return
+        if chunk.frontier:
+            self._holds.given(peer, chunk.frontier, self.catalog.now)
+        self._send(peer, chunk)
 
     # -- time --------------------------------------------------------------------------------------
 
@@ -231,13 +250,24 @@ class Keeper:
         if not self._forgets:
             catalog.free(everywhere)
             return 0
-        catalog.raise_floor(self.cleaner.floor(everywhere, self._applied))
+        # A member without a vote counts only while it is heard, and it is not while it installs.
+        everywhere = min([everywhere, *self._holds.positions(first_peer=self._total)])
+        catalog.raise_floor(min(self._applied, max(everywhere, self._floor())))
         catalog.free(max(catalog.past.floor, everywhere))
         if retention.reserve_again(self._applied, last):
             self.writer.reserve_again()
         if retention.advance(self._shelf, self._applied, last):
             catalog.dirty = True
         return catalog.past.floor
+
+    def _floor(self) -> int:
+        """Position below which history takes too much space, even if somebody needs it."""
+        cleaner, limits = self.cleaner, self.cleaner.limits
+        usual = cleaner.floor(limits.history_bytes)
+        held = self._holds.floor(usual, self.catalog.now)
+        if held == usual or not self.may_hold:
+            return usual
+        return max(held, cleaner.floor(limits.history_bytes + limits.held_bytes))
 
     def inherit(self, other: Keeper) -> None:
         """Remember the history that the keeper before this one did, on the same log."""

@@ -236,6 +236,7 @@ class Receiver:
     __slots__ = (
         "_avoid",
         "_begun",
+        "_behind_at",
         "_behind_since",
         "_catalog",
         "_log",
@@ -271,6 +272,7 @@ class Receiver:
         self._number = first_number  # unlike any earlier life's
         self._taking: _Taking | None = None
         self._behind_since: float | None = None
+        self._behind_at = 0  # the frontier then
         self._avoid: dict[int, float] = {}  # peers that failed -> until when
         self.now = 0.0
         self.received_bytes = 0
@@ -282,15 +284,17 @@ class Receiver:
     def active(self) -> bool:
         return self._taking is not None or self.staged is not None
 
-    def behind(self, peer: int, message: Behind, frontier: int) -> None:
-        """A peer was asked for history that it has forgotten."""
+    def behind(self, peer: int, message: Behind, frontier: int) -> bool:
+        """A peer was asked for history that it has forgotten. True if that is news: the state is
+        taken only when this replica has not got any further for a moment."""
         if frontier >= message.floor or self.active:
-            return
-        if self._behind_since is None:
-            self._behind_since = self.now
-        patient = self.now - self._behind_since < PATIENCE_SECONDS
-        if not patient:
+            return False
+        if self._behind_since is None or frontier > self._behind_at:
+            self._behind_since, self._behind_at = self.now, frontier
+            return True
+        if self.now - self._behind_since >= PATIENCE_SECONDS:
             self._begin(peer, None, f"behind={frontier} floor={message.floor}")
+        return False
 
     def replace(self, peer: int, applied: int) -> None:
         """The own state, applied up to there, is wrong: take that peer's."""
