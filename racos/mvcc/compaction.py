@@ -13,14 +13,26 @@ changes since the pass before, so that is what a pass costs.
 
 from __future__ import annotations
 
-from itertools import islice
+from collections.abc import Iterable
+from itertools import compress, islice
+from typing import TypeAlias
 
-from racos.mvcc.command import CodedValue, KeyValue
-from racos.mvcc.encoding import CHANGES, PAST, after, decode_record, key_of_past, split_past_key
+from racos.mvcc.encoding import (
+    AGE_BYTES,
+    CHANGES,
+    FINAL_NUMBER,
+    PAST,
+    after,
+    is_tombstone,
+    key_of_past,
+    record_fields,
+    version_age,
+)
 from racos.mvcc.history import History, drop_changes
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.shelf import Shelf
-from racos.mvcc.sums import version_hash
+
+_Version: TypeAlias = tuple[bytes, bytes, bytes]  # key, entry of the shelf, record
 
 
 class Compactor:
@@ -47,26 +59,42 @@ class Compactor:
         return drop_changes(self._shelf, self.revision, versions_max, self._changes)
 
     def _drop_versions(self, cursor: bytes, versions_max: int) -> bytes | None:
-        """Handle the entries from `cursor` on; where to go on, None at the end."""
+        """Handle the entries from `cursor` on; where to go on, None at the end.
+
+        Each version that is written comes by here at least once, so nothing is decoded: ages are
+        compared as the bytes that they are, and the present versions are asked for together.
+        """
         found = list(islice(self._shelf.scan(cursor, after(PAST)), versions_max + 1))
-        for place, (entry, data) in enumerate(found[:versions_max]):
-            prefix, revision = split_past_key(entry)
-            if revision >= self.revision:
+        nexts = [entry for entry, _ in found[1:]] + [b""]
+        stays_from = version_age(self.revision, 0)
+        replaced_to = version_age(self._replaced_to, FINAL_NUMBER)
+        going: list[_Version] = []
+        newest: list[_Version] = []  # of their keys' past ones
+        prefix = key = b""
+        for (entry, data), following in zip(found[:versions_max], nexts, strict=False):
+            if entry[-AGE_BYTES:] >= stays_from:
                 continue
-            key = key_of_past(prefix)
-            kv = decode_record(key, data)
-            if place + 1 < len(found) and found[place + 1][0].startswith(prefix):
-                _, replaced = split_past_key(found[place + 1][0])
-            else:
-                present = self._index.peek(key)
-                replaced = present.mod_revision if present is not None else self.revision + 1
-            if replaced <= self._replaced_to or kv.version == 0:
-                self._drop(entry, kv, data)
+            if entry[:-AGE_BYTES] != prefix:
+                prefix = entry[:-AGE_BYTES]
+                key = key_of_past(prefix)
+            is_followed = following[:-AGE_BYTES] == prefix
+            if (is_followed and following[-AGE_BYTES:] <= replaced_to) or is_tombstone(data):
+                going.append((key, entry, data))
+            elif not is_followed:
+                newest.append((key, entry, data))
+        going += self._replaced(newest)
+        if going:
+            self._drop(going)
         return found[versions_max][0] if len(found) > versions_max else None
 
-    def _drop(self, entry: bytes, kv: KeyValue, data: bytes) -> None:
-        self._shelf.delete(entry)
-        self._index.sums.past -= version_hash(kv.key, data)
-        self._index.usage.drop(kv)
-        if isinstance(kv.value, CodedValue):
-            self._index.referred(kv.value, -1)
+    def _replaced(self, newest: list[_Version]) -> Iterable[_Version]:
+        """Those whose keys have a present version that is old enough."""
+        present = self._index.peek_all([key for key, _, _ in newest], apart=True)
+        bound = self._replaced_to
+        return compress(newest, [each and record_fields(each)[1] <= bound for each in present])
+
+    def _drop(self, going: list[_Version]) -> None:
+        keys, entries, records = zip(*going, strict=True)
+        for entry in entries:
+            self._shelf.delete(entry)
+        self._index.dropped(keys, records)

@@ -102,6 +102,10 @@ def decode_record(key: bytes, data: bytes) -> KeyValue:
     return _new(KeyValue, (key, create, mod, version, value, lease))
 
 
+def is_tombstone(data: bytes) -> bool:
+    return len(data) == RECORD_BYTES and not record_fields(data)[2]
+
+
 def decode_records(keys: Sequence[bytes], records: Sequence[bytes]) -> list[KeyValue]:
     """As `decode_record`, of many."""
     return [

@@ -28,12 +28,14 @@ from racos.mvcc.encoding import (
     CODED_DIGEST,
     FINAL_NUMBER,
     INLINE,
+    KIND_AT,
     LIVE,
     PAST,
     RECORD_BYTES,
     after,
     behind_past,
     coded_name,
+    decode_coded,
     decode_record,
     encode_coded,
     encode_record,
@@ -53,7 +55,7 @@ from racos.mvcc.pace import Pace
 from racos.mvcc.records import CACHE_BYTES, Records
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.steps import Steps, finish
-from racos.mvcc.sums import Sums, version_hash
+from racos.mvcc.sums import Sums, hash_all, version_hash
 from racos.mvcc.usage import Usage
 
 EVERYTHING = 1 << 62  # more than there are
@@ -91,6 +93,7 @@ class KeyIndex:
         "outdated",
         "owed",
         "peek",
+        "peek_all",
         "referred",
         "sums",
         "usage",
@@ -116,6 +119,7 @@ class KeyIndex:
         self.get = self._records.get
         self.get_all = self._records.get_all
         self.peek = self._records.peek
+        self.peek_all = self._records.peek_all
         self.referred = referred  # told of every version with a coded value that comes or goes
         self.outdated = outdated
         self._changing = 0  # the revision that changed something last
@@ -247,6 +251,18 @@ class KeyIndex:
         self.usage.versions += len(keys)  # tombstones
         self.usage.inline_bytes += sum(map(len, keys))
         return done, moved
+
+    def dropped(self, keys: Sequence[bytes], records: Sequence[bytes]) -> None:
+        """The shelf has ceased to have these past versions."""
+        self.sums.past -= hash_all(keys, records)
+        inline_bytes = sum(map(len, keys)) + sum(map(len, records)) - len(records) * RECORD_BYTES
+        coded_bytes = 0
+        for record in [each for each in records if each[KIND_AT] == CODED]:
+            value = decode_coded(record)
+            self.referred(value, -1)
+            coded_bytes += value.length
+            inline_bytes -= len(record) - RECORD_BYTES
+        self.usage.drop_all(len(records), inline_bytes, coded_bytes)
 
     def revisions(self, keys: Sequence[bytes]) -> list[int]:
         """The revisions of the present versions; 0 of keys that are not live."""

@@ -32,10 +32,13 @@ class Usage:
 
     def drop(self, kv: KeyValue) -> None:
         value = kv.value
-        self.versions -= 1
-        self._dropped += 1
-        self.inline_bytes -= len(kv.key)
         if isinstance(value, bytes):
-            self.inline_bytes -= len(value)
+            self.drop_all(1, len(kv.key) + len(value), 0)
         else:
-            self.coded_bytes -= value.length
+            self.drop_all(1, len(kv.key), value.length)
+
+    def drop_all(self, versions: int, inline_bytes: int, coded_bytes: int) -> None:
+        self.versions -= versions
+        self._dropped += versions
+        self.inline_bytes -= inline_bytes
+        self.coded_bytes -= coded_bytes

@@ -416,7 +416,7 @@ class Index:
     ) -> Iterator[tuple[bytes, bytes]]:
         try:
             entries.seek(start)
-            while entries.valid() and (key := entries.key()) < end:
+            while (key := entries.key()) is not None and key < end:
                 yield key, entries.value()
                 entries.next()
             entries.status()
@@ -452,7 +452,7 @@ class Index:
     def _keys(self, entries: RdictIter, start: bytes, end: bytes) -> Iterator[bytes]:
         try:
             entries.seek(start)
-            while entries.valid() and (key := entries.key()) < end:
+            while (key := entries.key()) is not None and key < end:
                 yield key
                 entries.next()
             entries.status()
