@@ -111,6 +111,22 @@ def test_nothing_is_held_on_a_disk_that_is_nearly_full():
     assert is_forgotten(cluster, giver, 0.2)
 
 
+def test_the_log_stays_bounded_beside_a_member_that_takes_for_ever():
+    space = SPACE._replace(held_bytes=4 * SEGMENT)
+    cluster, _ = with_one_taking(space=space)
+    for lane in (0, 2):
+        cluster.driver(lane).keeper.sender.part_bytes = 1
+    write(cluster, 6.0)
+    assert cluster.installed == []
+    for log in (cluster.driver(0).log, cluster.driver(2).log):
+        assert log.size_bytes < log.written_bytes / 3
+    assert any(line.startswith("state.withdrawn to_lane=1") for line in cluster.reports)
+    for lane in (0, 2):
+        cluster.driver(lane).keeper.sender.part_bytes = 10 * PART
+    cluster.run(30.0, until=lambda: cluster.installed)
+    assert cluster.installed == [1]
+
+
 @pytest.mark.parametrize("moves", [False, True])
 def test_the_state_is_taken_only_after_a_moment_without_progress(moves):
     cluster = Cluster(3, 1, 2)

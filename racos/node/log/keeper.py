@@ -252,7 +252,9 @@ class Keeper:
             return 0
         # A member without a vote counts only while it is heard, and it is not while it installs.
         everywhere = min([everywhere, *self._holds.positions(first_peer=self._total)])
-        catalog.raise_floor(min(self._applied, max(everywhere, self._floor())))
+        floor = min(self._applied, self._floor())
+        self.sender.end_below(floor)
+        catalog.raise_floor(max(floor, min(self._applied, everywhere)))
         catalog.free(max(catalog.past.floor, everywhere))
         if retention.reserve_again(self._applied, last):
             self.writer.reserve_again()

@@ -37,6 +37,7 @@ CHUNK_BYTES = 512 << 10
 WHOLE_CHUNKS_MAX = 4
 SESSIONS_MAX = 2  # replicas that one sends its state to at a time
 IDLE_SECONDS = 10.0  # after which the sender gives its snapshot back
+REST_SECONDS = 2.0  # in which the log gives space back, after a state was withdrawn
 PATIENCE_SECONDS = 0.3  # somebody may remember more
 ANSWER_SECONDS = 1.0  # then the question is repeated
 GIVE_UP_SECONDS = 4.0  # without an answer: somebody else
@@ -71,14 +72,26 @@ class Sending(NamedTuple):
 class Sender:
     """Gives others this replica's state."""
 
-    __slots__ = ("_catalog", "_log", "_sessions", "_shelf", "now", "part_bytes", "sent_bytes")
+    __slots__ = (
+        "_catalog",
+        "_log",
+        "_report",
+        "_rests_until",
+        "_sessions",
+        "_shelf",
+        "now",
+        "part_bytes",
+        "sent_bytes",
+    )
 
     def __init__(self, common: Common, catalog: Catalog, part_bytes: int) -> None:
         self.part_bytes = part_bytes
         self._log = common.log
+        self._report = common.report
         self._shelf = common.shelf
         self._catalog = catalog
         self._sessions: dict[int, Sending] = {}  # by peer
+        self._rests_until = 0.0
         self.now = 0.0
         self.sent_bytes = 0
 
@@ -115,6 +128,8 @@ class Sender:
 
     def _has_place(self) -> bool:
         """For one more; who has been sent everything makes place, even if it has not come yet."""
+        if self.now < self._rests_until:
+            return False
         if len(self._sessions) >= SESSIONS_MAX:
             sent = (peer for peer, session in self._sessions.items() if session.is_sent)
             self.end(next(sent, -1))
@@ -164,6 +179,17 @@ class Sender:
         for peer, session in list(self._sessions.items()):
             if now - session.heard_at >= IDLE_SECONDS:
                 self.end(peer)
+
+    def end_below(self, floor: int) -> None:
+        """The history that follows such states is not kept: they are of no use any more, and the
+        log gives no space back while they are sent."""
+        for peer, session in list(self._sessions.items()):
+            if session.frontier < floor:
+                self.end(peer)
+                if not session.is_sent:
+                    self._rests_until = self.now + REST_SECONDS
+                    why = "more was written meanwhile than can be kept"
+                    self._report(f"state.withdrawn to_lane={peer}: {why}")
 
     def end(self, peer: int) -> None:
         session = self._sessions.pop(peer, None)
