@@ -326,7 +326,7 @@ class KeyIndex:
         left of the burial is owed."""
         self._number = self.number_at(revision) + len(names) - 1
         self._changing = revision
-        self._shelf.put_many(gone)
+        self._shelf.put_many(gone, in_pieces=True)
         self._records.forget(names)
         self.usage.versions += len(names)  # tombstones
         self.usage.inline_bytes += sum(map(len, names))
@@ -353,7 +353,7 @@ class KeyIndex:
                 self._burials.popleft()
 
     def _write(self, part: Part) -> None:
-        self._shelf.put_many(part.entries)
+        self._shelf.put_many(part.entries, in_pieces=True)
         self._records.written_bytes += part.size_bytes
         self.sums.live -= part.live
         self.sums.past += part.past

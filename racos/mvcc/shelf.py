@@ -60,8 +60,9 @@ class Shelf(Protocol):
 
     def delete(self, key: bytes) -> None: ...
 
-    def put_many(self, entries: Mapping[bytes, bytes | None]) -> None:
-        """Put all, or delete where there is None; much cheaper than as many calls."""
+    def put_many(self, entries: Mapping[bytes, bytes | None], in_pieces: bool = False) -> None:
+        """Put all, or delete where there is None; much cheaper than as many calls. `in_pieces`:
+        they were worked out over many turns, and to write many such is to take many, too."""
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         """Delete start <= key < end; costs as much as deleting each."""
@@ -146,7 +147,8 @@ class MemoryShelf:
         self._open.setdefault(key, old)
         self._unflushed_bytes += len(key)
 
-    def put_many(self, entries: Mapping[bytes, bytes | None]) -> None:
+    def put_many(self, entries: Mapping[bytes, bytes | None], in_pieces: bool = False) -> None:
+        del in_pieces  # nothing is written here
         for key, value in entries.items():
             if value is None:
                 self.delete(key)

@@ -72,10 +72,10 @@ class SimIndex(MemoryShelf):
         super().delete(key)
         self._index.delete(key)
 
-    def put_many(self, entries: Mapping[bytes, bytes | None]) -> None:
+    def put_many(self, entries: Mapping[bytes, bytes | None], in_pieces: bool = False) -> None:
         for key, value in entries.items():
             MemoryShelf.delete(self, key) if value is None else MemoryShelf.put(self, key, value)
-        self._index.put_many(entries)
+        self._index.put_many(entries, in_pieces)
 
     def commit(self, sequence: int = 0) -> None:
         super().commit(sequence)

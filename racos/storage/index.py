@@ -73,6 +73,8 @@ MEMTABLE_BYTES = 32 << 20
 STARVED_SECONDS = 7.0
 SNAPSHOT_BLOCK = 64  # entries that a snapshot reads at a time
 LONG_STEP_ENTRIES = 8 * ENTRIES_PER_PIECE
+# A key that is put and then deleted with many others makes three entries, each written twice.
+_QUEUED_PER_PIECE = ENTRIES_PER_PIECE // 8
 LARGE_VALUE_BYTES = 1024  # from here on a value is written once, beside the sorted files
 
 OWNER = b"\xffowner"  # format, member and cluster; above every key that others can scan
@@ -123,7 +125,8 @@ class Index:
         self._young: dict[bytes, bytes | None] = {}
         self._old: dict[bytes, bytes | None] = {}
         self._old_steps = 0  # the older half has steps up to this number
-        self._is_long = False  # the open step is to be written piece by piece
+        self._in_pieces = 0  # entries of the open step; if they are many, it is a long one
+        self._queued = 0  # other entries that came behind a long step since its last piece
         self._pieces: Iterator[Changes] = iter(())  # of the long step that is being written
         self._piece: Changes | None = None  # the next one
         # Steps that wait for the log, oldest first: the record each of them rests on, whether it is
@@ -210,10 +213,10 @@ class Index:
     def delete(self, key: bytes) -> None:
         self._step[key] = None
 
-    def put_many(self, entries: Mapping[bytes, bytes | None]) -> None:
+    def put_many(self, entries: Mapping[bytes, bytes | None], in_pieces: bool = False) -> None:
         self._step.update(entries)
-        if len(self._step) >= LONG_STEP_ENTRIES:
-            self._is_long = True
+        if in_pieces:
+            self._in_pieces += len(entries)
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         for key in self.keys(start, end):
@@ -222,8 +225,10 @@ class Index:
     def commit(self, sequence: int = 0) -> None:
         if not self._step:
             return
-        self._waiting.append((sequence, self._is_long, self._step))
-        self._is_long = False
+        if self._piece is not None:
+            self._queued += max(0, len(self._step) - self._in_pieces)
+        self._waiting.append((sequence, self._in_pieces >= LONG_STEP_ENTRIES, self._step))
+        self._in_pieces = 0
         self._committed_steps += 1
         self._young.update(self._step)
         self._step, self._orders[2] = {}, []
@@ -234,7 +239,7 @@ class Index:
             return False
         while waiting and waiting[0][0] <= sequence:
             rests_on, is_long, step = waiting[0]
-            if not (self._write_piece(step) if is_long else self._write(step)):
+            if not (self._write_pieces(step) if is_long else self._write(step)):
                 break
             waiting.popleft()
             self._written_sequence = rests_on
@@ -258,12 +263,16 @@ class Index:
         self._unflushed_bytes += size
         return True
 
-    def _write_piece(self, step: Changes) -> bool:
-        """Write the next piece of a long step; whether that was the last one."""
+    def _write_pieces(self, step: Changes) -> bool:
+        """Write the next piece of a long step, and more if much has come since the last: else steps
+        would come faster than they go. Whether that was the last one."""
         if self._piece is None:
             self._pieces = pieces_of(step)
             self._piece = next(self._pieces)
-        if self._write(self._piece):
+        more, self._queued = divmod(self._queued, _QUEUED_PER_PIECE)
+        for _ in range(1 + more):
+            if self._piece is None or not self._write(self._piece):
+                break
             self._piece = next(self._pieces, None)
         return self._piece is None
 

@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 
 from racos.errors import ShelfClosed, ShelfError
+from racos.mvcc.command import DeleteRange, Puts
 from racos.mvcc.shelf import KEYS_END, MemoryShelf, Shelf, Snapshot
+from racos.mvcc.store import Store
 from racos.storage import index as index_module
 from racos.storage import longstep
 from racos.storage.frozen import FrozenIndex
@@ -241,11 +243,11 @@ def test_a_long_step_is_there_whole_or_not_at_all_wherever_its_writing_ends(
     found = []
     for pieces in (0, 1, 8, 9, 10, 14, 17, 18):
         index = open_index(tmp_path / f"{pieces}")
-        index.put_many(before)
+        index.put_many(before, in_pieces=True)
         index.commit(1)
         while index.durable(1):
             pass
-        index.put_many(change)
+        index.put_many(change, in_pieces=True)
         index.commit(2)
         assert dict(contents(index)) == after
         for _ in range(pieces):
@@ -262,6 +264,20 @@ def test_a_long_step_is_there_whole_or_not_at_all_wherever_its_writing_ends(
         found.append({len(before): "before", len(after): "after"}[len(seen)])
         assert seen in (before, after)
     assert found == ["before"] * 3 + ["after"] * 5
+
+
+@pytest.mark.parametrize("deletes", [False, True])
+def test_it_keeps_up_with_a_store_that_writes_thousands_of_keys_in_each_turn(index, deletes):
+    store, keys = Store(index), [b"%05d" % number for number in range(5000)]
+    for turn in range(1, 13):
+        store.put_all(Puts(keys, [b"v"] * len(keys)))
+        if deletes and turn % 2:
+            store.apply(DeleteRange(b"0", b"1"), want_result=False)
+        store.commit(turn)
+        index.durable(turn)
+    index.flush()
+    wait_for_flush(index)
+    assert index.flushed_sequence >= (10 if deletes else 12)
 
 
 def _new_value(number: int) -> bytes | None:

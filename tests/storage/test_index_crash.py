@@ -34,7 +34,8 @@ while True:
     index.put(b"s%09d" % step, number)
     index.put(b"step", number)
     if step % 7 == 0:
-        index.put_many({b"many%03d" % place: number for place in range(rng.randrange(200, 400))})
+        many = {b"many%03d" % place: number for place in range(rng.randrange(200, 400))}
+        index.put_many(many, in_pieces=True)
         index.put_many(dict.fromkeys([b"s%09d" % (step - 1)]))
     index.commit(step)
     while index.durable(step - 3):
