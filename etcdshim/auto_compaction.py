@@ -1,7 +1,8 @@
 """Compacts the store by itself, as `--auto-compaction-mode` and `-retention` say.
 
 Every member keeps count; the one that tools take for the leader compacts, so that it is done once.
-Where two believe to be that one for a moment, the second compaction has nothing left to do.
+The others do if it is overdue: that one may answer and yet be far behind. Where two compact at
+once, the second compaction has nothing left to do.
 """
 
 from __future__ import annotations
@@ -23,6 +24,8 @@ HOUR = 3600.0
 SAMPLES = 10  # of the revision between two compactions by time
 LOOK_SECONDS_MIN = 0.1
 REVISIONS_SECONDS = 300.0  # between two compactions by revision
+# For which the others leave it to the one taken for the leader: two looks, and this.
+PATIENCE_SECONDS = 2.0
 
 
 class Schedule(Protocol):
@@ -91,15 +94,21 @@ def schedule_of(seconds: float, revisions: int, now: float, revision: int) -> Sc
 async def compact_by(schedule: Schedule, backend: Backend, stop: asyncio.Event) -> None:
     """Until `stop` is set."""
     loop = asyncio.get_running_loop()
+    seen = backend.compact_revision  # when the last one was due
+    waited = 0.0  # seconds, for somebody else to compact
     while True:
         with suppress(TimeoutError):
             async with asyncio.timeout(schedule.every):
                 await stop.wait()
                 return
         revision = schedule.due(loop.time(), backend.revision)
-        if not revision:
+        if not revision or not backend.leader():
             continue
-        if backend.leader() == backend.member_id:
+        is_leader = backend.leader() == backend.member_id
+        if is_leader or backend.compact_revision == seen:
+            if not is_leader and waited < 2 * schedule.every + PATIENCE_SECONDS:
+                waited += schedule.every
+                continue
             try:
                 await backend.propose(backend.gate.own(Compact(revision)))
                 log.info("compaction.automatic revision=%d", revision)
@@ -109,3 +118,4 @@ async def compact_by(schedule: Schedule, backend: Backend, stop: asyncio.Event) 
                 log.warning("compaction.failed revision=%d: %s; tried again", revision, failure)
                 continue
         schedule.done(loop.time(), revision)
+        seen, waited = backend.compact_revision, 0.0

@@ -7,9 +7,10 @@ from itertools import pairwise
 
 import pytest
 
+from etcdshim import auto_compaction
 from etcdshim.auto_compaction import HOUR, ByRevision, ByTime, compact_by
 from etcdshim.memory_backend import MemoryBackend
-from racos.mvcc.command import Put
+from racos.mvcc.command import Compact, Put
 
 
 @pytest.mark.parametrize("period", [60.0, HOUR, 8 * HOUR])
@@ -77,3 +78,30 @@ async def test_the_member_taken_for_the_leader_compacts() -> None:
     assert backend.compact_revision == backend.revision - 10
     stop.set()
     await running
+
+
+@pytest.mark.parametrize("until_look", [0, 10, 30])
+async def test_another_member_compacts_if_that_one_does_not(monkeypatch, until_look):
+    """As when it is far behind, or takes the state of another."""
+    monkeypatch.setattr(auto_compaction, "PATIENCE_SECONDS", 0.0)
+    backend, stop, own = Follower(), asyncio.Event(), []
+
+    class Looks(ByRevision):
+        every = 0.001
+        count = 0
+
+        def due(self, now, revision):
+            self.count += 1
+            if self.count == 30:
+                stop.set()
+            backend.propose(Put(b"k"))
+            if backend.compact_revision > 0 and backend.compact_revision % 2:
+                own.append(backend.compact_revision)
+            if self.count < until_look and self.count % 2:  # the leader's are even, others odd
+                backend.propose(Compact(revision // 2 * 2 - 10))
+            return super().due(now, revision // 2 * 2)
+
+    for _ in range(20):
+        await backend.propose(Put(b"k"))
+    await compact_by(Looks(1), backend, stop)
+    assert bool(own) == (until_look < 30)
