@@ -126,7 +126,7 @@ class Index:
         self._old: dict[bytes, bytes | None] = {}
         self._old_steps = 0  # the older half has steps up to this number
         self._in_pieces = 0  # entries of the open step; if they are many, it is a long one
-        self._queued = 0  # other entries that came behind a long step since its last piece
+        self._queued = 0  # other entries that came behind long steps, and pay for more pieces
         self._pieces: Iterator[Changes] = iter(())  # of the long step that is being written
         self._piece: Changes | None = None  # the next one
         # Steps that wait for the log, oldest first: the record each of them rests on, whether it is
@@ -214,9 +214,10 @@ class Index:
         self._step[key] = None
 
     def put_many(self, entries: Mapping[bytes, bytes | None], in_pieces: bool = False) -> None:
+        before = len(self._step) if in_pieces else 0
         self._step.update(entries)
         if in_pieces:
-            self._in_pieces += len(entries)
+            self._in_pieces += len(self._step) - before
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         for key in self.keys(start, end):
@@ -226,7 +227,7 @@ class Index:
         if not self._step:
             return
         if self._piece is not None:
-            self._queued += max(0, len(self._step) - self._in_pieces)
+            self._queued += len(self._step) - self._in_pieces
         self._waiting.append((sequence, self._in_pieces >= LONG_STEP_ENTRIES, self._step))
         self._in_pieces = 0
         self._committed_steps += 1
@@ -248,6 +249,8 @@ class Index:
             self._old, self._young = self._young, {}
             self._old_steps = self._committed_steps
             self._orders[:2] = self._orders[1], []
+        if self._piece is None:
+            self._queued = 0
         return self._piece is not None
 
     def _write(self, changes: Changes) -> bool:
@@ -269,11 +272,11 @@ class Index:
         if self._piece is None:
             self._pieces = pieces_of(step)
             self._piece = next(self._pieces)
-        more, self._queued = divmod(self._queued, _QUEUED_PER_PIECE)
-        for _ in range(1 + more):
-            if self._piece is None or not self._write(self._piece):
-                break
+        while self._write(self._piece):
             self._piece = next(self._pieces, None)
+            if self._piece is None or self._queued < _QUEUED_PER_PIECE:
+                break
+            self._queued -= _QUEUED_PER_PIECE
         return self._piece is None
 
     def flush(self) -> None:

@@ -266,18 +266,32 @@ def test_a_long_step_is_there_whole_or_not_at_all_wherever_its_writing_ends(
     assert found == ["before"] * 3 + ["after"] * 5
 
 
-@pytest.mark.parametrize("deletes", [False, True])
-def test_it_keeps_up_with_a_store_that_writes_thousands_of_keys_in_each_turn(index, deletes):
+@pytest.mark.parametrize("deletes_every", [99, 2, 1])
+def test_it_keeps_up_with_a_store_that_writes_thousands_of_keys_in_each_turn(index, deletes_every):
     store, keys = Store(index), [b"%05d" % number for number in range(5000)]
     for turn in range(1, 13):
         store.put_all(Puts(keys, [b"v"] * len(keys)))
-        if deletes and turn % 2:
+        if turn % deletes_every == 0:
             store.apply(DeleteRange(b"0", b"1"), want_result=False)
         store.commit(turn)
-        index.durable(turn)
+        if turn % 3 == 0:  # one sync of the log may cover several
+            index.durable(turn)
     index.flush()
     wait_for_flush(index)
-    assert index.flushed_sequence >= (10 if deletes else 12)
+    assert index.flushed_sequence >= 9
+
+
+def test_a_long_step_goes_piece_by_piece_however_much_came_behind_an_earlier_one(index):
+    many = {b"%05d" % number: b"" for number in range(20_000)}
+    index.put_many(many, in_pieces=True)
+    index.commit(1)
+    assert index.durable(1)
+    index.put_many(many)
+    index.commit(2)
+    assert not index.durable(2)
+    index.put_many(many, in_pieces=True)
+    index.commit(3)
+    assert all(index.durable(3) for _ in range(20))
 
 
 def _new_value(number: int) -> bytes | None:
