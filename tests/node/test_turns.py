@@ -10,8 +10,9 @@ from typing import Any, cast
 
 from racos.core.messages import Beat, Pay, Payload, State
 from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, Put, Txn
-from racos.mvcc.pace import STEP_MAX
+from racos.mvcc.pace import STEP_MAX, Pace
 from racos.mvcc.sums import Reading
+from racos.mvcc.usage import Usage
 from racos.node.driver import LOOK_SECONDS, TICK_SECONDS, TICK_SECONDS_MAX
 from racos.node.integrity.index_check import LATER_ENTRIES, LATER_SECONDS
 from racos.node.log.checkpoint import COMPACT_VERSIONS
@@ -128,6 +129,17 @@ def test_a_compaction_drops_faster_than_clients_write() -> None:
         held.append(store.usage.versions)
     assert store.revision > 750
     assert max(held) < 3 * 100 * 100, held
+
+
+def test_the_steps_make_up_for_writes_that_come_in_bursts():
+    usage = Usage()
+    pace, steps = Pace(usage), []
+    for burst in [2 * STEP_MAX, 0, 0, 0, 0] * 3:
+        usage.versions += burst
+        steps.append(pace.step(1))
+    assert (sum(steps) >= 2 * usage.versions, max(steps)) == (True, STEP_MAX)
+    usage.versions += 1000 * STEP_MAX
+    assert [pace.step(1) for _ in range(20)][-1] == 1
 
 
 def test_a_compaction_is_faster_where_nobody_writes() -> None:
