@@ -76,6 +76,9 @@ def _stopped_gently() -> Iterator[None]:
     """A campaign that is told to end still says what it did, and writes its line."""
 
     def interrupt(_number: int, _frame: object) -> None:
+        # Once: `timeout` sends it twice, and a pool that is interrupted as it ends never does.
+        for number in _STOPPING:
+            signal.signal(number, signal.SIG_IGN)
         raise KeyboardInterrupt
 
     before = {number: signal.signal(number, interrupt) for number in _STOPPING}

@@ -263,7 +263,11 @@ def test_a_campaign_that_is_stopped_tells_what_ran(
 
     def run_two(seed: int, settings: str) -> Outcomes:
         if len(ran) == 2:
-            signal.raise_signal(signal.SIGTERM)
+            try:
+                signal.raise_signal(signal.SIGTERM)
+            finally:  # `timeout` sends it twice
+                signal.raise_signal(signal.SIGTERM)
+                ran.append(-1)
         ran.append(seed)
         return Outcomes(changed(draw(seed), settings), messages=5)
 
@@ -271,6 +275,7 @@ def test_a_campaign_that_is_stopped_tells_what_ran(
     before = signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGHUP)
     assert run(["--seeds", "9", "--start", "3", "--ledger", str(ledger)]) == 0
     assert (signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGHUP)) == before
+    assert ran == [3, 4, -1]
     assert "2 seeds in" in capsys.readouterr().out
     (line,) = ledger.read_text().splitlines()[1:]
     assert line.split("\t")[1] == "3..4"
