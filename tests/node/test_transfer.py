@@ -171,6 +171,16 @@ def test_promises_above_the_jump_are_still_found_and_those_below_do_not_matter(
     assert StateRecord(1, 15, 15, 0, 1) in found
 
 
+def test_parts_do_not_wait_in_memory_for_the_last_one(monkeypatch):
+    two, staged = pair(monkeypatch), MemoryShelf()
+    two.behind.keeper.receiver._stage = lambda: staged
+    two.lost = lambda _message: len(two.chunks) >= 3
+    assert not two.run(1.0)
+    staged.flush()
+    staged.crash()  # leaves what could be written
+    assert staged.get(two.chunks[0].entries[0][0]) is not None
+
+
 def test_lost_questions_and_answers_are_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     two = pair(monkeypatch)
     count = 0

@@ -379,6 +379,7 @@ class Receiver:
             self._complete(taking)
         else:
             taking.shelf.commit(self._log.last_sequence)
+            taking.shelf.durable(self._log.durable_sequence)  # else all of it waits in memory
             self._ask(taking)
 
     def _kept(self, generations: Generations | None, position: int, portable: bytes) -> bytes:
