@@ -105,3 +105,15 @@ async def test_another_member_compacts_if_that_one_does_not(monkeypatch, until_l
         await backend.propose(Put(b"k"))
     await compact_by(Looks(1), backend, stop)
     assert bool(own) == (until_look < 30)
+
+
+async def test_a_member_without_a_quorum_does_not_try(monkeypatch):
+    monkeypatch.setattr(auto_compaction, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(Follower, "leader", lambda _self: 0)
+    backend, stop, schedule = Follower(), asyncio.Event(), ByRevision(1)
+    schedule.every = 0.001
+    for _ in range(5):
+        await backend.propose(Put(b"k"))
+    asyncio.get_running_loop().call_later(0.1, stop.set)
+    await compact_by(schedule, backend, stop)
+    assert backend.compact_revision < 0

@@ -281,6 +281,17 @@ def test_it_keeps_up_with_a_store_that_writes_thousands_of_keys_in_each_turn(ind
     assert index.flushed_sequence >= 9
 
 
+def test_the_deletion_of_a_range_goes_in_pieces_by_all_that_it_writes(index):
+    """Three entries for each key, of which no two would make a long step."""
+    store, keys = Store(index), [b"%05d" % number for number in range(3000)]
+    store.put_all(Puts(keys, [b"v"] * len(keys)))
+    store.commit(1)
+    assert not index.durable(1)
+    store.apply(DeleteRange(b"0", b"1"), want_result=False)
+    store.commit(2)
+    assert index.durable(2)
+
+
 def test_a_long_step_goes_piece_by_piece_however_much_came_behind_an_earlier_one(index):
     many = {b"%05d" % number: b"" for number in range(20_000)}
     index.put_many(many, in_pieces=True)
