@@ -7,7 +7,6 @@ reads a clock, a random number or the order of a set; a refused command is refus
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import compress
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
@@ -66,7 +65,6 @@ from racos.mvcc.encoding import (
     Counters,
     after,
     decode_counters,
-    decode_record,
     encode_counters,
 )
 from racos.mvcc.errors import Compacted, FutureRevision, LeaseExists, LeaseNotFound, StoreError
@@ -87,6 +85,7 @@ from racos.mvcc.shelf import MemoryShelf, Shelf
 from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Mark, Sums, read_sums
 from racos.mvcc.swaps import commands_of, txn_of, txns_of
+from racos.mvcc.together import Together
 from racos.mvcc.txn import (
     FEW_KEYS,
     Removals,
@@ -98,7 +97,6 @@ from racos.mvcc.txn import (
     is_read_only,
     leaves_of,
     orders_values,
-    plain_puts_of,
     ranges_of,
     values_needed,
 )
@@ -610,8 +608,8 @@ class Store:
         prepared: Preparation | None,
     ) -> TxnResult | None:
         path = (prepared and prepared.path) or choose_path(self._index, txn, loaded)
-        if len(path.operations) > 1 and (puts := plain_puts_of(path)):
-            done = self._put_together(puts, want_result)
+        if len(path.operations) > 1 and (together := Together.of(path.operations)):
+            done = self._write_together(together, want_result)
             return TxnResult(self.revision, path.succeeded, done) if want_result else None
         leaves = leaves_of(path)
         check_operations(leaves, self._index, self.leases, self.revision, self.compact_revision)
@@ -622,26 +620,16 @@ class Store:
         self._commit(run)
         return TxnResult(self.revision, path.succeeded, responses) if want_result else None
 
-    def _put_together(self, puts: Sequence[Put], want_result: bool) -> tuple[PutResult, ...]:
-        """A transaction that has these and nothing else."""
-        keys, values, leases, wanted, *_ = zip(*puts, strict=True)
-        for put in compress(puts, leases):
-            check_lease(put, self.leases)
+    def _write_together(self, together: Together, want_result: bool) -> tuple[Result, ...]:
         revision = self.revision + 1
-        done, moved = self._index.put_all(Puts(keys, values), [revision] * len(puts), leases)
-        for key, held, lease in moved:
-            self.leases.move(key, held, lease)
-        self._history.append([*done])
-        self.revision = revision
-        self.puts += len(puts)
+        changes = together.carry_out(self._index, self.leases, revision)
+        if changes:
+            self._history.append([*changes])
+            self.revision = revision
+        self.puts += len(together.puts)
+        self.deletes += len(changes) - len(together.puts)
         self.txns += 1
-        if not want_result:
-            return ()
-        bare = PutResult(revision, None)
-        return tuple(
-            PutResult(revision, decode_record(key, before)) if is_wanted and before else bare
-            for is_wanted, (key, _, before) in zip(wanted, done, strict=True)
-        )
+        return together.results(changes, revision) if want_result else ()
 
     def _apply_compact(self, request: Compact, want_result: bool) -> CompactResult | None:
         if request.revision <= self.compact_revision:

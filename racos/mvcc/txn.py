@@ -98,17 +98,6 @@ def leaves_of(path: Path) -> list[Leaf]:
     return leaves
 
 
-def plain_puts_of(path: Path) -> Sequence[Put]:
-    """Its operations if they can be done at a time: puts of keys that differ, which take nothing
-    over from the versions before. Else none."""
-    puts = [
-        each
-        for each in path.operations
-        if isinstance(each, Put) and not (each.ignore_value or each.ignore_lease)
-    ]
-    return puts if len(path.operations) == len({put.key for put in puts}) else ()
-
-
 def check_operations(
     leaves: Sequence[Leaf],
     index: KeyIndex,

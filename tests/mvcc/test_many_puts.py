@@ -39,6 +39,7 @@ from racos.mvcc.command import (
     TxnResult,
     Value,
 )
+from racos.mvcc.encoding import PAST
 from racos.mvcc.errors import SpaceExceeded, StoreError
 from racos.mvcc.shelf import KEYS_END, MemoryShelf
 from racos.mvcc.store import Store
@@ -191,8 +192,22 @@ def test_once_callers_are_asked_who_they_are_nobody_puts_without_saying() -> Non
     assert store.revision == 1
 
 
+def some_write(rng, key, share_of_puts):
+    if rng.random() >= share_of_puts:
+        return DeleteRange(key, b"\0" if rng.random() < 0.02 else b"", rng.random() < 0.2)
+    options = [rng.random() < share for share in (0.2, 0.02, 0.02)]
+    return Put(key, some_value(rng), rng.choice((0, 0, 0, 7, 8)), *options)
+
+
+def entries_of(store):
+    """Without the numbers of past versions, which say no more than their order."""
+    found = store.shelf.scan(b"", KEYS_END)
+    return [(entry[:-4] if entry.startswith(PAST) else entry, data) for entry, data in found]
+
+
+@pytest.mark.parametrize("shares_of_puts", [(1,), (1, 0.5, 0)], ids=["puts", "deletes too"])
 @pytest.mark.parametrize("seed", range(8))
-def test_a_transaction_of_puts_leaves_what_it_leaves_inside_another(seed):
+def test_a_transaction_of_writes_leaves_what_it_leaves_inside_another(seed, shares_of_puts):
     rng = random.Random(seed)
     referred = Counter(), Counter()
     flat = Store(None, noting(referred[0]), cache_bytes=1000, recent_bytes=20_000)
@@ -201,16 +216,9 @@ def test_a_transaction_of_puts_leaves_what_it_leaves_inside_another(seed):
         store.apply(LeaseGrant(8, 60))
     for _ in range(150):
         keys = rng.choice((rng.sample, lambda keys, k: rng.choices(keys, k=k)))
-        puts = tuple(
-            Put(
-                key,
-                some_value(rng),
-                rng.choice((0, 0, 0, 7, 8)),
-                *[rng.random() < share for share in (0.2, 0.02, 0.02)],
-            )
-            for key in keys(KEYS, rng.choice((2, 3, 12)))
-        )
-        ours, theirs = apply(flat, Txn((), puts)), apply(nested, Txn((), (Txn((), puts),)))
+        share = rng.choice(shares_of_puts)
+        writes = tuple(some_write(rng, key, share) for key in keys(KEYS, rng.choice((2, 3, 12))))
+        ours, theirs = apply(flat, Txn((), writes)), apply(nested, Txn((), (Txn((), writes),)))
         if isinstance(theirs, TxnResult):
             theirs = theirs._replace(responses=theirs.responses[0].responses)
         assert ours == theirs
@@ -218,10 +226,10 @@ def test_a_transaction_of_puts_leaves_what_it_leaves_inside_another(seed):
         assert apply(flat, other) == apply(nested, other)
         for store in (flat, nested):
             store.commit()
-    assert list(flat.shelf.scan(b"", KEYS_END)) == list(nested.shelf.scan(b"", KEYS_END))
+    assert entries_of(flat) == entries_of(nested)
     assert events_of(flat) == events_of(nested)
     assert referred[0] == referred[1]
-    assert (flat.puts, flat.txns) == (nested.puts, nested.txns)
+    assert (flat.puts, flat.deletes, flat.txns) == (nested.puts, nested.deletes, nested.txns)
 
 
 def some_change(rng):
