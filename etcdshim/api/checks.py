@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from itertools import repeat
 
+from etcdshim.api.convert import to_compare, to_delete, to_put, to_range
 from etcdshim.api.large_put import AnyPut
 from etcdshim.errors import Refusal
 from etcdshim.pb import rpc_pb2 as pb
 from racos.mvcc.bounds import Bounds, bounds_of, is_within
+from racos.mvcc.command import DeleteRange, Operation, Put, Range, Txn
 
 _SORT_ORDERS = frozenset(pb.RangeRequest.SortOrder.values())
 _SORT_TARGETS = frozenset(pb.RangeRequest.SortTarget.values())
 
 
-def check_range(request: pb.RangeRequest) -> None:
+def check_range(request: pb.RangeRequest | Range) -> None:
     if not request.key:
         raise Refusal.KEY_NOT_PROVIDED.error()
     if request.sort_order not in _SORT_ORDERS or request.sort_target not in _SORT_TARGETS:
@@ -34,7 +37,7 @@ def check_streamed(request: pb.RangeRequest) -> None:
         raise Refusal.STREAM_FILTERED.error()
 
 
-def check_put(request: AnyPut) -> None:
+def check_put(request: AnyPut | Put) -> None:
     if not request.key:
         raise Refusal.KEY_NOT_PROVIDED.error()
     if request.ignore_value and request.value:
@@ -43,7 +46,7 @@ def check_put(request: AnyPut) -> None:
         raise Refusal.LEASE_PROVIDED.error()
 
 
-def check_delete(request: pb.DeleteRangeRequest) -> None:
+def check_delete(request: pb.DeleteRangeRequest | DeleteRange) -> None:
     if not request.key:
         raise Refusal.KEY_NOT_PROVIDED.error()
 
@@ -53,37 +56,45 @@ def has_keys(key: bytes, range_end: bytes) -> bool:
     return bool(key) and (range_end in (b"", b"\0") or key < range_end)
 
 
-def check_txn(request: pb.TxnRequest, max_ops: int) -> None:
-    """Both branches at every depth: sizes, keys, flags, then doubly written keys."""
-    _check_txn_shape(request, max_ops)
-    for branch in (request.success, request.failure):
+def check_txn(request: pb.TxnRequest, max_ops: int) -> Txn:
+    """Both branches at every depth: sizes, keys, flags, then doubly written keys.
+
+    Returns the command, as a look at a message's field costs more than all that is checked of it.
+    """
+    txn = _check_txn_shape(request, max_ops)
+    for branch in (txn.success, txn.failure):
         # One plain operation cannot clash; most transactions in use have just that.
-        if len(branch) > 1 or (branch and branch[0].HasField("request_txn")):
+        if len(branch) > 1 or (branch and type(branch[0]) is Txn):
             _branch_writes(branch)
+    return txn
 
 
-def _check_txn_shape(request: pb.TxnRequest, max_ops: int) -> None:
+def _check_txn_shape(request: pb.TxnRequest, max_ops: int) -> Txn:
     ops = max(len(request.compare), len(request.success), len(request.failure))
     if ops > max_ops:
         raise Refusal.TOO_MANY_OPS.error()
-    for compare in request.compare:
+    compares = tuple(map(to_compare, request.compare))
+    for compare in compares:
         if not compare.key:
             raise Refusal.KEY_NOT_PROVIDED.error()
-    for branch in (request.success, request.failure):
-        for operation in branch:
-            _check_operation(operation, max_ops - ops)
+    success = tuple(map(_check_operation, request.success, repeat(max_ops - ops)))
+    failure = tuple(map(_check_operation, request.failure, repeat(max_ops - ops)))
+    return Txn(compares, success, failure)
 
 
-def _check_operation(operation: pb.RequestOp, max_ops: int) -> None:
+def _check_operation(operation: pb.RequestOp, max_ops: int) -> Operation:
     match operation.WhichOneof("request"):
-        case "request_range":
-            check_range(operation.request_range)
         case "request_put":
-            check_put(operation.request_put)
+            check_put(put := to_put(operation.request_put))
+            return put
+        case "request_range":
+            check_range(read := to_range(operation.request_range))
+            return read
         case "request_delete_range":
-            check_delete(operation.request_delete_range)
+            check_delete(delete := to_delete(operation.request_delete_range))
+            return delete
         case "request_txn":
-            _check_txn_shape(operation.request_txn, max_ops)
+            return _check_txn_shape(operation.request_txn, max_ops)
         case _:
             raise Refusal.KEY_NOT_FOUND.error()  # what etcd says of an operation without content
 
@@ -96,26 +107,31 @@ class _Writes:
     def __init__(self) -> None:
         self.puts: set[bytes] = set()
         self.spans: list[tuple[bytes, bytes]] = []
-        self._deleted: Bounds = ()
+        self._deleted: Bounds | None = ()  # None: not worked out, as no put has asked
 
     def delete(self, spans: Sequence[tuple[bytes, bytes]]) -> None:
-        """A span whose end is not above its start matches nothing. That includes the open end, a
-        zero byte: etcd does not see a put above an open-ended delete as a clash (compared with
-        3.5.1)."""
         if spans:
             self.spans.extend(spans)
+            self._deleted = None
+
+    def put(self, keys: Collection[bytes]) -> None:
+        """Note puts; refuse one that meets another put, or a delete.
+
+        A span whose end is not above its start matches nothing. That includes the open end, a zero
+        byte: etcd does not see a put above an open-ended delete as a clash (compared with 3.5.1).
+        """
+        if not keys:
+            return
+        if self._deleted is None:
             self._deleted = bounds_of((start, end) for start, end in self.spans if start < end)
-
-    def put(self, key: bytes, unless_in: set[bytes] | None = None) -> None:
-        """Note a put; refuse one that meets another put (not one `unless_in`) or a delete."""
-        if key in self.puts and (unless_in is None or key not in unless_in):
+        count = len(self.puts) + len(keys)
+        self.puts.update(keys)
+        is_deleted = self._deleted and any(map(is_within, keys, repeat(self._deleted)))
+        if is_deleted or len(self.puts) < count:
             raise Refusal.DUPLICATE_KEY.error()
-        if self._deleted and is_within(key, self._deleted):
-            raise Refusal.DUPLICATE_KEY.error()
-        self.puts.add(key)
 
 
-def _branch_writes(branch: Sequence[pb.RequestOp]) -> _Writes:
+def _branch_writes(branch: Sequence[Operation]) -> _Writes:
     """The branch's writes with those of its nested transactions; refuses a doubly written key.
 
     The two arms of one nested transaction may overlap, since only one of them will run. The order
@@ -123,26 +139,14 @@ def _branch_writes(branch: Sequence[pb.RequestOp]) -> _Writes:
     this level. So a nested delete clashes with a later nested put, not with an earlier one.
     """
     writes = _Writes()
-    by_kind: dict[str | None, list[pb.RequestOp]] = {}
-    for operation in branch:
-        by_kind.setdefault(operation.WhichOneof("request"), []).append(operation)
-    deletes = [op.request_delete_range for op in by_kind.get("request_delete_range", ())]
-    writes.delete([(delete.key, delete.range_end or delete.key + b"\0") for delete in deletes])
-    for operation in by_kind.get("request_txn", ()):
-        _add_nested(writes, operation.request_txn)
-    for operation in by_kind.get("request_put", ()):
-        writes.put(operation.request_put.key)
+    deletes = [each for each in branch if type(each) is DeleteRange]
+    writes.delete([(key, range_end or key + b"\0") for key, range_end, _ in deletes])
+    for nested in [each for each in branch if type(each) is Txn]:
+        success, failure = _branch_writes(nested.success), _branch_writes(nested.failure)
+        writes.put(success.puts | failure.puts)
+        writes.delete(success.spans + failure.spans)
+    writes.put([each.key for each in branch if type(each) is Put])
     return writes
-
-
-def _add_nested(writes: _Writes, nested: pb.TxnRequest) -> None:
-    success = _branch_writes(nested.success)
-    failure = _branch_writes(nested.failure)
-    for key in success.puts:
-        writes.put(key)
-    for key in failure.puts:
-        writes.put(key, unless_in=success.puts)
-    writes.delete(success.spans + failure.spans)
 
 
 def is_read_only(request: pb.TxnRequest) -> bool:
@@ -186,10 +190,12 @@ class SizeCheck:
         if size > self._safe:
             self.check(request)
 
-    def check(self, request: AnyPut | pb.DeleteRangeRequest | pb.TxnRequest) -> None:
+    def check(self, request: AnyPut | pb.DeleteRangeRequest | pb.TxnRequest) -> int:
+        """Returns the size of the message."""
         size = request.ByteSize()
         if size + _varint_size(size) > self._limit:
             raise Refusal.REQUEST_TOO_LARGE.error()
+        return size
 
 
 def _varint_size(value: int) -> int:

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import groupby
+from operator import attrgetter
+from typing import Final
 
 from etcdshim.api import key_value
 from etcdshim.api.header import Headers
@@ -31,49 +34,35 @@ Loaded = Mapping[CodedValue, bytes]
 
 KVS_TAG = b"\x12"  # of a RangeResponse
 
+_FEW_ANSWERS: Final = 4  # are made one by one for less than a message takes that is copied
+_new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
+# Messages and commands name their fields alike.
+_RANGE_FIELDS: Final = attrgetter(*Range._fields)
+_PUT_FIELDS: Final = attrgetter(*Put._fields)
+_DELETE_FIELDS: Final = attrgetter(*DeleteRange._fields)
+
 
 def to_range(request: pb.RangeRequest) -> Range:
-    return Range(
-        request.key,
-        request.range_end,
-        request.limit,
-        request.revision,
-        request.sort_order,
-        request.sort_target,
-        request.serializable,
-        request.keys_only,
-        request.count_only,
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    )
+    return _new(Range, _RANGE_FIELDS(request))
 
 
 def to_put(request: AnyPut) -> Put:
-    return Put(
-        request.key,
-        request.value,
-        request.lease,
-        request.prev_kv,
-        request.ignore_value,
-        request.ignore_lease,
-    )
+    return _new(Put, _PUT_FIELDS(request))
 
 
 def to_delete(request: pb.DeleteRangeRequest) -> DeleteRange:
-    return DeleteRange(request.key, request.range_end, request.prev_kv)
+    return _new(DeleteRange, _DELETE_FIELDS(request))
 
 
 def to_txn(request: pb.TxnRequest) -> Txn:
     return Txn(
-        tuple(map(_to_compare, request.compare)),
+        tuple(map(to_compare, request.compare)),
         tuple(map(_to_operation, request.success)),
         tuple(map(_to_operation, request.failure)),
     )
 
 
-def _to_compare(compare: pb.Compare) -> Compare:
+def to_compare(compare: pb.Compare) -> Compare:
     operand: int | bytes
     # A field of the union that was not set reads as zero or empty: what etcd compares with.
     match compare.target:
@@ -89,7 +78,7 @@ def _to_compare(compare: pb.Compare) -> Compare:
             operand = compare.lease
         case _:
             operand = 0
-    return Compare(compare.result, compare.target, compare.key, operand, compare.range_end)
+    return _new(Compare, (compare.result, compare.target, compare.key, operand, compare.range_end))
 
 
 def _to_operation(operation: pb.RequestOp) -> Operation:
@@ -195,10 +184,18 @@ def _fill_delete(response: pb.DeleteRangeResponse, result: DeleteResult, loaded:
 
 def _fill_txn(response: pb.TxnResponse, result: TxnResult, loaded: Loaded) -> None:
     response.succeeded = result.succeeded
-    _fill_answers(response, result.responses, loaded)
+    if len(result.responses) <= _FEW_ANSWERS:
+        _fill_answers(response, result.responses, loaded)
+        return
+    for _, alike in groupby(result.responses, id):
+        same = list(alike)
+        if len(same) <= _FEW_ANSWERS:
+            _fill_answers(response, same, loaded)
+        else:
+            response.MergeFromString(answered(same[0], loaded).SerializeToString() * len(same))
 
 
-def _fill_answers(response: pb.TxnResponse, results: tuple[Result, ...], loaded: Loaded) -> None:
+def _fill_answers(response: pb.TxnResponse, results: Sequence[Result], loaded: Loaded) -> None:
     """Nested answers carry a header with the revision alone; that of a nested transaction is 0."""
     for nested in results:
         operation = response.responses.add()

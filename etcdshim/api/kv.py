@@ -129,14 +129,10 @@ class KvService:
 
     async def txn(self, request: pb.TxnRequest, call: Call) -> Reply:
         check_call(call, self._backend)
-        check_txn(request, self._limits.max_txn_ops)
+        command = check_txn(request, self._limits.max_txn_ops)
         read_only = is_read_only(request)
         if not read_only:
-            self._size.check(request)
-            cost = quota.txn_cost(request)
-            if cost and not self._backend.has_room(cost):
-                await self._quota.refuse(cost)
-        command = convert.to_txn(request)
+            await self._check_room(request)
         try:
             if read_only:
                 result = await self._read(command, call, serializable=is_serializable(request))
@@ -162,6 +158,13 @@ class KvService:
         response = pb.CompactionResponse()
         self._headers.stamp(response.header, result.revision)
         return response
+
+    async def _check_room(self, request: pb.TxnRequest) -> None:
+        if self._backend.has_room(quota.cost_max(self._size.check(request))):
+            return
+        cost = quota.txn_cost(request)
+        if cost and not self._backend.has_room(cost):
+            await self._quota.refuse(cost)
 
     async def _read(self, command: Txn, call: Call, *, serializable: bool) -> TxnResult:
         if not serializable:

@@ -17,6 +17,7 @@ from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch
 
 PUT_BYTES = 256  # of a put besides key and value
 GRANT_BYTES = 64
+_LEAST_PUT_BYTES = 7  # in a transaction: three tags, three lengths and a key of one byte
 
 
 def _put_cost(request: pb.PutRequest) -> int:
@@ -26,6 +27,11 @@ def _put_cost(request: pb.PutRequest) -> int:
 def txn_cost(request: pb.TxnRequest) -> int:
     """That of the larger branch."""
     return max(_branch_cost(request.success), _branch_cost(request.failure))
+
+
+def cost_max(size_bytes: int) -> int:
+    """No transaction whose message has that size costs more."""
+    return size_bytes + size_bytes // _LEAST_PUT_BYTES * PUT_BYTES
 
 
 class Quota:

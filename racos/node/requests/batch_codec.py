@@ -494,7 +494,7 @@ def _command(command: pb.Command, namer: _Namer) -> Command:
 
 
 def _put(put: pb.Put, namer: _Namer) -> Put:
-    return _new(Put, (put.key, namer.value(put), *_PUT_OPTIONS(put)))
+    return _new(Put, (put.key, put.value or namer.value(put), *_PUT_OPTIONS(put)))
 
 
 def _load(load: pb.Load, namer: _Namer) -> Load:
