@@ -76,7 +76,7 @@ class Limits(NamedTuple):
     """Bounds of the write path."""
 
     in_flight: int = 4  # own batches
-    batch_commands: int = 1000
+    batch_commands: int = 1000  # a transaction counts as its operations
     batch_bytes: int = 2 << 20
     waiting_commands: int = 20_000
     waiting_bytes: int = 256 << 20
@@ -180,10 +180,16 @@ class Batcher:
         join(tuple.__new__(Pending, fields))  # without a call of Python
 
     def _is_long(self) -> bool:
-        return (
-            self.waiting_bytes >= self.throttle.batch_bytes
-            or self.commands >= self.limits.batch_commands
-        )
+        """Whether what waits fills a batch."""
+        places = self.limits.batch_commands - self.commands
+        if places <= 0 or self.waiting_bytes >= self.throttle.batch_bytes:
+            return True
+        for command, *_ in self.waiting:
+            if isinstance(command, Txn | ByUser):
+                places -= weight_of(command) - 1
+                if places <= 0:
+                    return True
+        return False
 
     def add_all(self, puts: list[Put] | list[ByUser], replies: Replies, now: float) -> None:
         """As `add`, of each."""
@@ -231,8 +237,8 @@ class Batcher:
         replies: list[Reply] = []
         size, deadline, last = 0, inf, 0.0
         waiting, limits = self.waiting, self.limits
-        room = self.throttle.batch_bytes
-        while waiting and len(commands) < limits.batch_commands and size < room:
+        room, places = self.throttle.batch_bytes, limits.batch_commands
+        while waiting and len(commands) < places and size < room:
             command, reply, its_size, its_deadline = waiting.popleft()
             if not isinstance(command, list):
                 self.commands -= 1
@@ -241,9 +247,11 @@ class Batcher:
                     continue  # its caller has gone, and nothing was promised
                 commands.append(command)
                 replies.append(reply)
+                if type(command) is not Put:
+                    places -= weight_of(command) - 1
             elif (
                 cast(Replies, reply).is_whole
-                and len(commands) + len(command) <= limits.batch_commands
+                and len(commands) + len(command) <= places
                 and size + its_size <= room
             ):
                 self.commands -= len(command)
@@ -371,3 +379,18 @@ def size_of(command: Command) -> int:
     if isinstance(command, LeaseRenew):
         return 64 + 8 * len(command.ids)
     return 64 + sum([len(field) for field in command if isinstance(field, bytes | str)])
+
+
+def weight_of(command: Command) -> int:
+    """As how many puts it counts. Every member reads and applies a batch without a pause, and the
+    bytes do not say how long that takes: a thousand transactions may have 128,000 small keys."""
+    if type(command) is ByUser:
+        command = command.command
+    if type(command) is not Txn:
+        return 1
+    compares, success, failure = command
+    weight = max(len(compares), len(success), len(failure), 1)
+    for each in success + failure:
+        if type(each) is Txn:
+            weight += weight_of(each)
+    return weight
