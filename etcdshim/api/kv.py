@@ -37,6 +37,7 @@ from racos.mvcc.command import (
 )
 
 _DROPPING_SECONDS = 0.01  # between two looks at how far a compaction is
+_FEW_OPERATIONS = 16  # of a transaction that reads: not worth a turn of the loop
 
 
 class KvService:
@@ -171,6 +172,8 @@ class KvService:
             await self._backend.barrier()
         elif is_ahead(command.success + command.failure, self._backend):
             await catch_up(self._backend)
+        if max(map(len, command)) > _FEW_OPERATIONS:  # thousands may have waited for one barrier
+            await long_work.others_first()
         await self._access.admit(command, call)
         result = await long_work.finish(await self._backend.read_txn(command))
         self._access.check(command, call)  # the read may have begun later

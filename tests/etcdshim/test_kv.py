@@ -212,6 +212,7 @@ async def test_revision_limits(server: Server) -> None:
         ((txn_op((delete_op(b"a"),)), txn_op((put_op(b"a"),))), True),
         ((put_op(b"a"), txn_op((), (put_op(b"a"),))), True),
         ((txn_op((put_op(b"a"),)), delete_op(b"a")), True),
+        ((delete_op(b"a"), txn_op((put_op(b"b"),), (delete_op(b"c"),)), put_op(b"c")), True),
     ],
 )
 async def test_doubly_written_keys(

@@ -1,0 +1,61 @@
+"""Transactions of many operations: their answers, their cost, and who waits for them."""
+
+import asyncio
+import random
+
+import pytest
+
+from etcdshim.api import convert, quota
+from etcdshim.api.header import Headers
+from etcdshim.memory_backend import MemoryBackend
+from etcdshim.pb import rpc_pb2 as pb
+from racos.mvcc.command import DeleteResult, PutResult, TxnResult
+from tests.etcdshim.fakes import make_server
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_answers_that_are_alike_keep_their_places(seed):
+    rng = random.Random(seed)
+    kinds = PutResult(9, None), DeleteResult(8, 0, ()), DeleteResult(9, 1, ())
+    results = [each for _ in range(12) for each in [rng.choice(kinds)] * rng.choice((1, 4, 5, 20))]
+    result = TxnResult(9, True, (*results, TxnResult(0, True, tuple(results))))
+    response = convert.Responses(Headers(MemoryBackend())).txn(result, {})
+    one_by_one = [convert.answered(each, {}).responses[0] for each in results]
+    assert (response.succeeded, response.header.revision) == (True, 9)
+    assert response.responses[:-1] == one_by_one
+    assert response.responses[-1].response_txn.responses == one_by_one
+
+
+@pytest.mark.parametrize("value", [b"", bytes(1000)], ids=["empty", "large"])
+def test_none_costs_more_than_its_size_says(value):
+    puts = [{"request_put": {"key": bytes([key]), "value": value}} for key in range(128)]
+    for request in (
+        pb.TxnRequest(success=puts),
+        pb.TxnRequest(failure=[{"request_txn": {"success": puts}}]),
+    ):
+        assert quota.txn_cost(request) <= quota.cost_max(request.ByteSize())
+
+
+async def test_near_the_quota_the_exact_cost_counts():
+    server = make_server(quota_bytes=20_000)
+    request = pb.TxnRequest(success=[{"request_put": {"key": b"k", "value": bytes(5000)}}])
+    assert quota.cost_max(request.ByteSize()) > 20_000
+    assert (await server.txn(request)).succeeded
+
+
+@pytest.mark.parametrize("large", ["success", "compare"])
+async def test_of_many_that_read_one_is_answered_in_a_turn(large):
+    server = make_server()
+    keys = [b"%d" % number for number in range(100)]
+    parts = {
+        "success": [{"request_range": {"key": key}} for key in keys],
+        "compare": [{"key": key} for key in keys],
+    }
+    request = pb.TxnRequest(**{large: parts[large]})
+    calls = [asyncio.ensure_future(server.txn(request)) for _ in range(30)]
+    answered = [0]
+    while answered[-1] < len(calls):
+        await asyncio.sleep(0)
+        answered.append(sum(call.done() for call in calls))
+    assert all(call.result().succeeded for call in calls)
+    assert sorted(set(answered)) == list(range(len(calls) + 1))
