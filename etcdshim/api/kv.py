@@ -6,7 +6,7 @@ import asyncio
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
-from etcdshim.api import answer_size, convert, long_answers, long_work, quota, values
+from etcdshim.api import admission, answer_size, convert, long_answers, long_work, quota, values
 from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import (
     SizeCheck,
@@ -37,7 +37,6 @@ from racos.mvcc.command import (
 )
 
 _DROPPING_SECONDS = 0.01  # between two looks at how far a compaction is
-_FEW_OPERATIONS = 16  # of a transaction that reads: not worth a turn of the loop
 
 
 class KvService:
@@ -79,6 +78,8 @@ class KvService:
                 await self._backend.barrier()
             elif is_ahead([command], self._backend):
                 await catch_up(self._backend)
+            if command.range_end:
+                await admission.wait()
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
             if command.range_end and self._backend.is_long(command):
@@ -172,8 +173,7 @@ class KvService:
             await self._backend.barrier()
         elif is_ahead(command.success + command.failure, self._backend):
             await catch_up(self._backend)
-        if max(map(len, command)) > _FEW_OPERATIONS:  # thousands may have waited for one barrier
-            await long_work.others_first()
+        await admission.wait()
         await self._access.admit(command, call)
         result = await long_work.finish(await self._backend.read_txn(command))
         self._access.check(command, call)  # the read may have begun later

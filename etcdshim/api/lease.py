@@ -9,7 +9,9 @@ from functools import partial
 from typing import NamedTuple
 
 from etcdshim.accounts.access import Access
+from etcdshim.api import admission
 from etcdshim.api.header import Headers, check_call
+from etcdshim.api.long_work import others_first
 from etcdshim.api.quota import GRANT_BYTES, Quota
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate
@@ -24,6 +26,7 @@ from racos.mvcc.errors import LeaseExists
 
 _DRAWS_MAX = 8  # ids tried for one grant; that a single random one is taken is next to impossible
 _MISSING = -1  # the TTL of a lease that does not exist
+_LEASES_PER_STEP = 4096  # of a list; a millisecond or two
 
 
 class LeaseService:
@@ -85,6 +88,8 @@ class LeaseService:
     ) -> pb.LeaseTimeToLiveResponse:
         check_call(call, self._backend)
         await self._catch_up()
+        if request.keys:
+            await admission.wait()
         shown = (request.ID,) if request.keys else ()
         await self._access.demand(call, lambda guard, who: guard.check_lease_keys(shown, who))
         response = pb.LeaseTimeToLiveResponse(header=self._headers.current(), ID=request.ID)
@@ -101,10 +106,16 @@ class LeaseService:
     async def leases(self, _request: pb.LeaseLeasesRequest, call: Call) -> pb.LeaseLeasesResponse:
         check_call(call, self._backend)
         await self._catch_up()
+        await admission.wait()
         leases = self._backend.leases
         await self._access.demand(call, lambda guard, who: guard.check_lease_keys(leases(), who))
-        statuses = [pb.LeaseStatus(ID=id_) for id_ in leases()]
-        return pb.LeaseLeasesResponse(header=self._headers.current(), leases=statuses)
+        ids, response = leases(), pb.LeaseLeasesResponse(header=self._headers.current())
+        for start in range(0, len(ids), _LEASES_PER_STEP):
+            if start:
+                await others_first()
+            for id_ in ids[start : start + _LEASES_PER_STEP]:
+                response.leases.add().ID = id_
+        return response
 
     async def keep_alive(self, stream: Stream) -> None:
         """Serve one stream until its client closes it."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdshim.accounts.access import Access
-from etcdshim.api import convert, long_answers, long_work
+from etcdshim.api import admission, convert, long_answers, long_work
 from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import check_range, check_streamed
 from etcdshim.api.header import Headers, check_call
@@ -49,6 +49,7 @@ class RangeStreamService:
                 await self._backend.barrier()
             elif is_ahead([wanted], self._backend):
                 await catch_up(self._backend)
+            await admission.wait()
             await self._access.admit(wanted, stream)
             by_key = wanted.sort_target == pb.RangeRequest.KEY
             await (self._send if by_key else self._send_sorted)(wanted, stream)

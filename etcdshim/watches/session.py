@@ -14,6 +14,7 @@ from functools import partial
 from typing import TypeAlias
 
 from etcdshim.accounts.access import Access
+from etcdshim.api import admission
 from etcdshim.api.header import Headers
 from etcdshim.api.long_work import finish, others_first
 from etcdshim.backend import Backend
@@ -286,6 +287,7 @@ class WatchSession:
             if self._outbox:
                 await self._send(*self._outbox[0])
             elif self._behind:
+                await admission.wait()
                 await self._catch_up()
                 await others_first()  # history may be long
             else:

@@ -1,6 +1,5 @@
-"""Transactions of many operations: their answers, their cost, and who waits for them."""
+"""Transactions of many operations: their answers and their cost."""
 
-import asyncio
 import random
 
 import pytest
@@ -41,21 +40,3 @@ async def test_near_the_quota_the_exact_cost_counts():
     request = pb.TxnRequest(success=[{"request_put": {"key": b"k", "value": bytes(5000)}}])
     assert quota.cost_max(request.ByteSize()) > 20_000
     assert (await server.txn(request)).succeeded
-
-
-@pytest.mark.parametrize("large", ["success", "compare"])
-async def test_of_many_that_read_one_is_answered_in_a_turn(large):
-    server = make_server()
-    keys = [b"%d" % number for number in range(100)]
-    parts = {
-        "success": [{"request_range": {"key": key}} for key in keys],
-        "compare": [{"key": key} for key in keys],
-    }
-    request = pb.TxnRequest(**{large: parts[large]})
-    calls = [asyncio.ensure_future(server.txn(request)) for _ in range(30)]
-    answered = [0]
-    while answered[-1] < len(calls):
-        await asyncio.sleep(0)
-        answered.append(sum(call.done() for call in calls))
-    assert all(call.result().succeeded for call in calls)
-    assert sorted(set(answered)) == list(range(len(calls) + 1))

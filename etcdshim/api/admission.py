@@ -1,0 +1,83 @@
+"""Reads that may take a millisecond or two each, and may come by the thousand.
+
+One barrier lets all of them go on at once, as when many clients list a prefix after an outage. A
+member that answered them in a row would be silent for seconds, to other members as well. So they
+get a share of each turn of the loop, and the others wait in the order in which they came.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from time import perf_counter
+from typing import Final, TypeAlias
+from weakref import WeakKeyDictionary
+
+__all__ = ["wait"]
+
+SHARE_SECONDS: Final = 0.005  # of a turn, from the first such read on
+_WOKEN_MAX: Final = 64  # in a turn: the shortest reads use up the share, and to be woken costs too
+
+_Line: TypeAlias = deque[asyncio.Future[None]]
+
+
+class _Queue:
+    """Of one loop. Nobody knows how long a read takes, so some are woken in vain."""
+
+    __slots__ = ("_ends_at", "_is_timed", "_passed_over", "_waiting", "length")
+
+    def __init__(self) -> None:
+        self.length = 0  # those that were woken and have not run yet count too
+        self._waiting: _Line = deque()
+        self._passed_over: _Line = deque()  # in this turn
+        self._ends_at: float | None = None  # of this turn's share, once it has begun
+        self._is_timed = False  # `_next_turn` is going to be called
+
+    def has_time(self, loop: asyncio.AbstractEventLoop) -> bool:
+        if self._ends_at is not None:
+            return perf_counter() < self._ends_at
+        self._ends_at = perf_counter() + SHARE_SECONDS
+        self._time(loop)
+        return True
+
+    async def join(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.length += 1
+        try:
+            await self._woken(self._waiting, loop)
+            while not self.has_time(loop):
+                await self._woken(self._passed_over, loop)
+        finally:
+            self.length -= 1
+
+    def _woken(self, line: _Line, loop: asyncio.AbstractEventLoop) -> asyncio.Future[None]:
+        line.append(loop.create_future())
+        self._time(loop)
+        return line[-1]
+
+    def _time(self, loop: asyncio.AbstractEventLoop) -> None:
+        if not self._is_timed:
+            self._is_timed = True
+            loop.call_soon(self._next_turn, loop)
+
+    def _next_turn(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._ends_at, self._is_timed = None, False
+        waiting = self._waiting
+        waiting.extendleft(reversed(self._passed_over))
+        self._passed_over.clear()
+        if not waiting:
+            return
+        for _ in range(min(len(waiting), _WOKEN_MAX)):
+            if not (first := waiting.popleft()).done():  # else its call was cancelled
+                first.set_result(None)
+        self._time(loop)  # behind them
+
+
+_queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue] = WeakKeyDictionary()
+
+
+async def wait() -> None:
+    """Until this turn has time for another such read; mostly not at all."""
+    loop = asyncio.get_running_loop()
+    queue = _queues.get(loop) or _queues.setdefault(loop, _Queue())
+    if queue.length or not queue.has_time(loop):
+        await queue.join(loop)
