@@ -5,10 +5,15 @@ to `Hub.dispatched`, sits in the hub's index, and new events are put into its st
 they are applied. *Behind*: its stream knows the next revision it needs, and reads the history when
 it has room (`history`). A watcher starts behind when it asks for old revisions, and falls
 behind when its stream's outbox is full: then the stream keeps a position instead of events, so a
-slow reader costs no memory. Dispatching and the step from behind to synced never await, so that no
-event can fall between the two. A revision with very many events is the exception: it counts as
-dispatched as soon as it is begun, and whoever becomes synced before it is done has read it from the
-history.
+slow reader costs no memory.
+
+A revision counts as dispatched as soon as it is begun. Where there are many events, or many
+watchers, others go on in between: whoever becomes synced meanwhile has read it from the history.
+The step from behind to synced never awaits, so no event can fall between the two.
+
+Each revision has an answer of its own, unless that would be many hundred answers at once. Then
+revisions are joined, as for a watcher that is behind: the work is the sum of events and watchers,
+not their product.
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend
@@ -30,9 +35,21 @@ from etcdshim.watches.index import Span, WatcherIndex
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
 from racos.mvcc.history import FEW_EVENTS
+from racos.mvcc.steps import Steps
 
 _JUMP_REVISIONS_MAX = 10_000
 _EVENTS_PER_STEP = FEW_EVENTS  # about a millisecond; no more are surely at hand
+_WORK_PER_STEP = 2048  # short answers, or what costs as much: some milliseconds
+_BYTES_PER_WORK = 4096  # of an answer that is sent
+_EVENTS_PER_WORK = 4  # of one that is made
+_UNJOINED_WORK_MAX = 512  # for the revisions at hand
+_JOINED_EVENTS_MAX = 256  # the streams share an answer of so many (`Answer.encode_if_short`)
+_JOINED_BYTES = 256 << 10
+# With more events still to be dispatched there is no pause: then writes are held up.
+_BACKLOG_MAX = 20_000
+
+# By a group of the index: the group, and the events within its span.
+_Gathered: TypeAlias = "dict[int, tuple[dict[Watcher, None], list[SharedEvent]]]"
 
 
 class Watchers(NamedTuple):
@@ -122,15 +139,17 @@ class Hub:
 
     __slots__ = (
         "_backend",
-        "_concerned",
+        "_backlog",
         "_headers",
         "_index",
+        "_pause_at",
         "_pending",
         "_sessions",
         "_steps",
         "_stopped",
         "_target",
         "_unsubscribe",
+        "_work",
         "dispatched",
     )
 
@@ -144,9 +163,9 @@ class Hub:
         self._target = self.dispatched  # newest one that we were told of
         # Revisions that are still to be dispatched: few, unless one before them takes long.
         self._pending: deque[tuple[int, Sequence[Event]]] = deque()
+        self._backlog = 0  # their events, as far as these are in memory
         self._steps: Iterator[None] | None = None  # of dispatching, while that takes long
-        # Who is still to be given the revision that is being dispatched in steps, and what of it.
-        self._concerned: dict[Watcher, list[SharedEvent]] = {}
+        self._work = self._pause_at = 0  # done so far; with so much this step is over
         self._unsubscribe: Callable[[], None] | None = None  # while there are streams
 
     def join(self, session: Session) -> None:
@@ -175,7 +194,6 @@ class Hub:
 
     def discard(self, watcher: Watcher) -> None:
         self._index.discard(watcher.span, watcher)
-        self._concerned.pop(watcher, None)
 
     @property
     def is_listening(self) -> bool:
@@ -229,6 +247,7 @@ class Hub:
                 self._fail(failure)
                 found = []
             self._pending += found
+            self._backlog += sum([min(len(events), FEW_EVENTS) for _, events in found])
             self._target = last
             if self._steps is None:
                 self._go_on(self._dispatch_all())
@@ -244,7 +263,7 @@ class Hub:
         """Begin anew behind this revision."""
         self._steps = None
         self._pending.clear()
-        self._concerned.clear()
+        self._backlog = 0
         self.dispatched = self._target = revision
 
     def _lose_synced(self, last: int) -> None:
@@ -258,6 +277,7 @@ class Hub:
     def _go_on(self, steps: Iterator[None]) -> None:
         """Dispatch until all is done, or others are to go on first."""
         self._steps = steps
+        self._pause_at = self._work + _WORK_PER_STEP
         try:
             next(steps)
         except StopIteration:
@@ -273,26 +293,28 @@ class Hub:
             self._go_on(steps)
 
     def _dispatch_all(self) -> Iterator[None]:
-        while self._pending:
-            revision, events = self._pending.popleft()
-            if len(events) > _EVENTS_PER_STEP:
-                self.dispatched = revision
-                try:
-                    yield from self._dispatch_long(revision, events)
-                except Compacted:  # before anybody got it: they will learn so by themselves
-                    self._concerned.clear()
-                    for session in tuple(self._sessions):
-                        session.lose_synced(revision)
-            elif len(events) == 1:
-                self._dispatch_one(revision, events[0])
-                self.dispatched = revision
+        pending, joins = self._pending, False
+        while pending:
+            first, events = pending[0]
+            before = self._work
+            if len(events) == 1 and not joins:
+                pending.popleft()
+                self._backlog -= 1
+                self._dispatch_one(first, events[0])
+                self.dispatched = first
             else:
-                self._dispatch(revision, events)
-                self.dispatched = revision
+                try:
+                    gathered = yield from self._gather(joins=joins)
+                except Compacted:  # before anybody got it: they will learn so by themselves
+                    for session in tuple(self._sessions):
+                        session.lose_synced(first)
+                    continue
+                yield from self._hand_out(first, gathered)
+            joins = joins or (self._work - before) * len(pending) > _UNJOINED_WORK_MAX
         self.dispatched = self._target
 
     def _dispatch_one(self, revision: int, event: Event) -> None:
-        """As `_dispatch`, of nearly all revisions: there is nothing to gather, nor to split."""
+        """Nearly all revisions have just that: there is nothing to gather, nor to split."""
         shared = SharedEvent(event)
         made: dict[tuple[bytes, bool], Answer | bytes] = {}  # as in `_hand_out`
         for watcher in self._index.matching(event.kv.key):
@@ -310,63 +332,79 @@ class Hub:
                     header + watcher.id_field + field if field else watcher.answer(header, [shared])
                 )
             watcher.session.put_answer(watcher, answer)
+            self._work += 1
 
-    def _dispatch(self, revision: int, events: Sequence[Event]) -> None:
-        """Give one revision's events to the synced watchers, all of them in one answer each."""
-        concerned: dict[Watcher, list[SharedEvent]] = {}
-        for event in events:
-            shared: SharedEvent | None = None
-            for watcher in self._index.matching(event.kv.key):
-                if revision < watcher.position:
-                    continue
-                if watcher.is_filtered and not watcher.wants(event):
-                    continue
-                shared = shared or SharedEvent(event)
-                concerned.setdefault(watcher, []).append(shared)
-        if concerned:
-            self._hand_out(revision, concerned)
+    def _gather(self, *, joins: bool) -> Steps[_Gathered]:
+        """The events of the next revision, and of some short ones behind it if it `joins` them."""
+        gathered: _Gathered = {}
+        count = size = 0
+        while True:
+            self.dispatched, events = self._pending.popleft()
+            self._backlog -= min(len(events), FEW_EVENTS)
+            for start in range(0, len(events), _EVENTS_PER_STEP):
+                if start:
+                    yield
+                for event in events[start : start + _EVENTS_PER_STEP]:
+                    if groups := self._index.groups(event.kv.key):
+                        shared = SharedEvent(event)
+                        size += shared.size
+                        for group in groups:
+                            gathered.setdefault(id(group), (group, []))[1].append(shared)
+            count += len(events)
+            if not (joins and self._pending) or size >= _JOINED_BYTES:
+                return gathered
+            if count + len(self._pending[0][1]) > _JOINED_EVENTS_MAX:
+                return gathered
 
-    def _dispatch_long(self, revision: int, events: Sequence[Event]) -> Iterator[None]:
-        """As `_dispatch`, in steps. Each stream encodes its answer when it sends it."""
-        concerned = self._concerned
-        for start in range(0, len(events), _EVENTS_PER_STEP):
-            for event in events[start : start + _EVENTS_PER_STEP]:
-                shared: SharedEvent | None = None
-                for watcher in self._index.matching(event.kv.key):
-                    if revision >= watcher.position and watcher.wants(event):
-                        shared = shared or SharedEvent(event)
-                        concerned.setdefault(watcher, []).append(shared)
-            yield
-        header = self.header_at(revision)
-        while concerned:
-            watcher = next(iter(concerned))
-            found = concerned.pop(watcher)
-            if watcher.session.has_room():
-                watcher.session.put_answer(watcher, watcher.answer(header, found))
-            else:
-                self._leave_behind(watcher, revision)
-            if len(found) > _EVENTS_PER_STEP:
-                yield
+    def _hand_out(self, first: int, gathered: _Gathered) -> Iterator[None]:
+        """Give each synced watcher, in one answer, what it wants of the revisions from `first` to
+        `dispatched`."""
+        header = self.header_at(self.dispatched)
+        for group, events in gathered.values():
+            # Many streams have a watcher of the same id on the same keys: one message serves all.
+            made: dict[object, tuple[Answer | bytes, int] | None] = {}
+            for watcher in tuple(group):
+                if watcher not in group:
+                    continue  # since the last pause
+                alike = (
+                    *(max(watcher.position, first), watcher.no_put, watcher.no_delete),
+                    *(watcher.id_field, watcher.prev_kv, watcher.fragment_bytes),
+                )
+                if alike not in made:
+                    made[alike] = self._answer(watcher, header, first, events)
+                if (found := made[alike]) is not None:
+                    self._give(watcher, *found, len(events))
+                is_due = self._work >= self._pause_at and self._backlog <= _BACKLOG_MAX
+                if is_due or len(events) > _EVENTS_PER_STEP:
+                    yield
+
+    def _answer(
+        self, watcher: Watcher, header: bytes, first: int, events: Sequence[SharedEvent]
+    ) -> tuple[Answer | bytes, int] | None:
+        """With the revision of its first event; None if the watcher wants none of them."""
+        self._work += len(events) // _EVENTS_PER_WORK
+        if watcher.is_filtered or watcher.position > first:
+            events = [
+                each
+                for each in events
+                if each.event.kv.mod_revision >= watcher.position and watcher.wants(each.event)
+            ]
+        if not events:
+            return None
+        answer = watcher.answer(header, events).encode_if_short(self._backend)
+        return answer, events[0].event.kv.mod_revision
+
+    def _give(self, watcher: Watcher, answer: Answer | bytes, revision: int, events: int) -> None:
+        if not watcher.session.has_room():
+            self._leave_behind(watcher, revision)
+            return
+        watcher.session.put_answer(watcher, answer)
+        if isinstance(answer, bytes):
+            self._work += 1 + len(answer) // _BYTES_PER_WORK
+        else:  # its stream makes it, in the next turn
+            self._work += 1 + events // _EVENTS_PER_WORK + answer.size // _BYTES_PER_WORK
 
     def _leave_behind(self, watcher: Watcher, revision: int) -> None:
         self._index.discard(watcher.span, watcher)
         watcher.position = revision
         watcher.session.fall_behind(watcher)
-
-    def _hand_out(self, revision: int, concerned: dict[Watcher, list[SharedEvent]]) -> None:
-        header = self.header_at(revision)
-        # Many streams have a watcher of the same id on the same keys: one message serves them all.
-        made: dict[tuple[bytes, bool, int, tuple[int, ...]], Answer | bytes] = {}
-        for watcher, events in concerned.items():
-            if not watcher.session.has_room():
-                self._leave_behind(watcher, revision)
-                continue
-            alike = (
-                watcher.id_field,
-                watcher.prev_kv,
-                watcher.fragment_bytes,
-                tuple(map(id, events)),
-            )
-            if alike not in made:
-                made[alike] = watcher.answer(header, events).encode_if_short(self._backend)
-            watcher.session.put_answer(watcher, made[alike])

@@ -55,12 +55,19 @@ class WatcherIndex(Generic[W]):
 
     def matching(self, key: bytes) -> Iterator[W]:
         """Watchers whose span holds `key` now; the index may change while they are gone through."""
-        found = list(self._keys.get(key, ()))
-        if self._open_starts:
-            for start in self._open_starts[: bisect_right(self._open_starts, key)]:
-                found += self._open[start]
-        self._spans.collect(key, found)
+        found: list[W] = []
+        for group in self.groups(key):
+            found += group
         return iter(found)
+
+    def groups(self, key: bytes) -> list[dict[W, None]]:
+        """The same, in a group for each span. A watcher that is discarded leaves its group."""
+        found = [self._keys[key]] if key in self._keys else []
+        if self._open_starts:
+            starts = self._open_starts[: bisect_right(self._open_starts, key)]
+            found += map(self._open.__getitem__, starts)
+        self._spans.collect(key, found)
+        return found
 
 
 def _discard(groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> bool:
@@ -107,10 +114,10 @@ class _SpanTree(Generic[W]):
             if self._empty > _FRESH_MIN + len(self._groups):
                 self._rebuild()
 
-    def collect(self, key: bytes, found: list[W]) -> None:
+    def collect(self, key: bytes, found: list[dict[W, None]]) -> None:
         for start, end, group in self._fresh:
-            if start <= key < end:
-                found += group
+            if start <= key < end and group:
+                found.append(group)
         pending = [(0, len(self._tree))] if self._tree else []
         while pending:
             low, high = pending.pop()
@@ -122,8 +129,8 @@ class _SpanTree(Generic[W]):
             pending.append((low, middle))
             start, end, group = self._tree[middle]
             if start <= key:
-                if key < end:
-                    found += group
+                if key < end and group:
+                    found.append(group)
                 pending.append((middle + 1, high))
 
     def _rebuild(self) -> None:

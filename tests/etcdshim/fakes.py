@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 from typing import cast
 
 import pytest
@@ -155,6 +155,16 @@ class WatchClient:
 def make_server(**options: int | None) -> Server:
     backend = MemoryBackend(**options)  # type: ignore[arg-type]
     return Server(backend, Services(backend))
+
+
+@contextmanager
+def told_at_once(backend):
+    """Subscribers hear of these writes together, as of a node's batch."""
+    listeners, backend._listeners, before = backend._listeners, [], backend.revision
+    yield
+    backend._listeners = listeners
+    for listener in tuple(listeners):
+        listener(before + 1, backend.revision)
 
 
 def summary(response: pb.WatchResponse) -> list[tuple[str, bytes, int]]:

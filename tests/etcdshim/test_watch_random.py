@@ -22,7 +22,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.watches import events as watch_events
 from etcdshim.watches import history, hub
 from racos.mvcc.command import CodedValue, DeleteRange, Put, Txn
-from tests.etcdshim.fakes import Server, WatchClient
+from tests.etcdshim.fakes import Server, WatchClient, told_at_once
 
 KEYS = (b"a", b"ab", b"b", b"c")
 TIGHT = replace(
@@ -150,8 +150,14 @@ async def write(server: Server, rng: random.Random, log: list[Change]) -> None:
             for event in events:
                 data = event.kv.value
                 if isinstance(data, CodedValue):
-                    (data,) = await MemoryBackend.load(server.backend, [data])
+                    data = server.backend._values[data.digest]
                 log.append((newest, event.kv.key, data, event.is_delete))
+
+
+async def write_some(server, rng, log, count):
+    with told_at_once(server.backend):  # nothing in here lets others run
+        for _ in range(count):
+            await write(server, rng, log)
 
 
 def random_create(rng: random.Random, revision: int, oldest: int) -> pb.WatchCreateRequest:
@@ -165,14 +171,29 @@ def random_create(rng: random.Random, revision: int, oldest: int) -> pb.WatchCre
     )
 
 
+CROWDED = {
+    "_WORK_PER_STEP": 2,
+    "_UNJOINED_WORK_MAX": 0,
+    "_JOINED_EVENTS_MAX": 6,
+    "_BACKLOG_MAX": 12,
+}
+
+
+@pytest.mark.parametrize("crowded", [False, True], ids=["quiet", "crowded"])
 @pytest.mark.parametrize("events_per_step", [1000, 1])
 @pytest.mark.parametrize("compacting", [False, True])
 @pytest.mark.parametrize("seed", range(10))
 async def test_every_watcher_gets_its_events_once_in_order(
-    seed: int, compacting: bool, events_per_step: int, monkeypatch: pytest.MonkeyPatch
+    seed: int,
+    compacting: bool,
+    events_per_step: int,
+    crowded: bool,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for module in (hub, history, watch_events):
         monkeypatch.setattr(module, "_EVENTS_PER_STEP", events_per_step)
+    for name, value in CROWDED.items() if crowded else ():
+        monkeypatch.setattr(hub, name, value)
     rng = random.Random(seed)
     backend = LateBackend(rng)
     server = Server(backend, Services(backend, TIGHT))
@@ -197,7 +218,7 @@ async def test_every_watcher_gets_its_events_once_in_order(
                 case 9 if compacting and backend.revision > max(backend.compact_revision, 2):
                     await server.compact(backend.revision)
                 case _:
-                    await write(server, rng, log)
+                    await write_some(server, rng, log, rng.randrange(1, 6) if crowded else 1)
             if rng.random() < 0.3:
                 await asyncio.sleep(0)
         await finish(checkers)

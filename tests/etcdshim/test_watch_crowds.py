@@ -1,0 +1,137 @@
+"""Many watchers and many writes at once: revisions are joined, and others go on meanwhile."""
+
+import asyncio
+from contextlib import AsyncExitStack, asynccontextmanager
+
+import pytest
+
+from etcdshim.pb import rpc_pb2 as pb
+from racos.mvcc.command import DeleteRange, Put, Txn
+from tests.etcdshim.fakes import make_server, summary, told_at_once
+
+ALL = {"key": b"a", "range_end": b"z"}
+
+
+@asynccontextmanager
+async def crowd(server, count, **request):
+    async with AsyncExitStack() as stack:
+        clients = [await stack.enter_async_context(server.watch()) for _ in range(count)]
+        for client in clients:
+            await client.create(**ALL, **request)
+        yield clients
+
+
+def write(server, commands):
+    with told_at_once(server.backend):
+        for command in commands:
+            server.backend.propose(command)
+
+
+def puts(count, size=1):
+    return [Put(b"k%d" % number, bytes(size)) for number in range(count)]
+
+
+def revisions(answers):
+    return [[revision for _, _, revision in summary(answer)] for answer in answers]
+
+
+def answered(clients):
+    return sum(client.stream.answers.qsize() for client in clients)
+
+
+@pytest.mark.parametrize(("watchers", "writes"), [(1, 500), (10, 50), (100, 6)])
+async def test_as_a_rule_each_revision_has_its_own_answer(watchers, writes):
+    server = make_server()
+    async with crowd(server, watchers) as clients:
+        write(server, puts(writes))
+        assert answered(clients) == watchers * writes
+        assert revisions(await clients[-1].settle()) == [[each] for each in range(2, writes + 2)]
+
+
+async def test_a_crowd_shares_a_few_messages_for_many_revisions():
+    server = make_server()
+    async with crowd(server, 100) as clients:
+        write(server, puts(600))
+        await clients[0].settle()
+        sent = [[client.stream.answers.get_nowait() for _ in range(4)] for client in clients[1:]]
+        assert answered(clients) == 0
+    assert len({id(message) for messages in sent for message in messages}) == 4
+    answers = [pb.WatchResponse.FromString(message) for message in sent[0]]
+    assert [each for some in revisions(answers) for each in some] == list(range(2, 602))
+    assert [answer.header.revision for answer in answers] == [2, 258, 514, 601]
+
+
+async def test_joined_answers_stay_small_and_split_no_revision():
+    server = make_server()
+    pair = Txn((), (Put(b"a", bytes(50_000)), Put(b"b", bytes(50_000))))
+    async with crowd(server, 20) as clients:
+        write(server, [pair] * 10)
+        found = revisions(await clients[-1].settle())
+    assert found == [[2, 2], [3, 3, 4, 4], [5, 5, 6, 6], [7, 7, 8, 8], [9, 9, 10, 10], [11, 11]]
+
+
+async def test_of_joined_revisions_each_gets_what_it_has_asked_for():
+    server = make_server()
+    async with crowd(server, 300), AsyncExitStack() as stack:
+        asked = [{"start_revision": 5}, {"filters": ["NOPUT"]}, {"filters": ["NODELETE"]}]
+        late, deletes, others = [
+            (await stack.enter_async_context(crowd(server, 1, **each)))[0] for each in asked
+        ]
+        write(server, [Put(b"a"), Put(b"b"), DeleteRange(b"a"), Put(b"c"), Put(b"d")])
+        assert revisions(await late.settle()) == [[5, 6]]
+        assert revisions(await deletes.settle()) == [[4]]
+        assert revisions(await others.settle()) == [[2], [3, 5, 6]]
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [puts(3000), [Txn((), tuple(puts(200)))] * 15, [Txn((), tuple(puts(400)))]],
+    ids=["puts", "transactions", "one that each stream encodes"],
+)
+async def test_others_go_on_meanwhile(commands):
+    server = make_server()
+    async with crowd(server, 500) as clients:
+        write(server, commands)
+        counts = [0, answered(clients)]
+        for _ in range(100):
+            await asyncio.sleep(0)
+            counts.append(answered(clients))
+        last = (await clients[-1].settle())[-1]
+    assert last.header.revision == server.backend.revision
+    assert len(set(counts)) > 5
+
+
+async def test_writes_that_outrun_the_watchers_are_held_up():
+    server = make_server()
+    async with crowd(server, 200) as clients:
+        write(server, [Txn((), tuple(puts(250)))] * 100)
+        first = clients[-1].stream.answers.qsize()
+        assert 19 <= first < 30, "all but 20,000 events were handed out without a pause"
+        assert len(await clients[-1].settle()) == 100
+
+
+async def test_who_cancels_meanwhile_gets_nothing_more():
+    server = make_server()
+    async with crowd(server, 300) as clients:
+        clients[-1].cancel(0)
+        write(server, [Txn((), tuple(puts(400)))])
+        assert [answer.canceled for answer in await clients[-1].settle()] == [True]
+        assert len(await clients[-2].settle()) == 1
+
+
+async def test_what_is_dispatched_holds_up_nobody_later():
+    server = make_server()
+    async with crowd(server, 100) as clients:
+        for _ in range(45):
+            write(server, [Put(b"~ not watched")] * 500)
+        write(server, [Txn((), tuple(puts(200, 1000)))])
+        assert 0 < answered(clients) < len(clients)
+
+
+async def test_a_long_revision_has_its_pauses_however_much_waits_behind_it():
+    server = make_server()
+    async with crowd(server, 20) as clients:
+        write(server, [Txn((), tuple(puts(600))), *[Txn((), tuple(puts(500)))] * 41])
+        for _ in range(10):
+            await asyncio.sleep(0)
+        assert 0 < answered(clients) < len(clients)
