@@ -15,7 +15,7 @@ from weakref import WeakKeyDictionary
 
 __all__ = ["wait"]
 
-SHARE_SECONDS: Final = 0.005  # of a turn, from the first such read on
+SHARE_SECONDS: Final = 0.01  # of a turn, from the first such read on
 _WOKEN_MAX: Final = 64  # in a turn: the shortest reads use up the share, and to be woken costs too
 
 _Line: TypeAlias = deque[asyncio.Future[None]]

@@ -1,4 +1,4 @@
-"""`python -m tests.robustness.waits`: how long others wait for a request about many keys.
+"""`python -m tests.robustness.waits`: how long others wait for long requests, or for many.
 
 For each such request, prints the longest time that a serializable get to the same member took
 meanwhile. The request is made by another process: its answer would hold up the one that measures.
@@ -49,6 +49,27 @@ class Asker:
         request = pb.TxnRequest(success=[write, pb.RequestOp(request_range=wanted)])
         self._kv.Txn(request, timeout=PATIENCE_SECONDS)
 
+    def many_lists(self) -> None:
+        page = pb.RangeRequest(**ALL, limit=500)
+        for call in [self._kv.Range.future(page, timeout=PATIENCE_SECONDS) for _ in range(800)]:
+            call.result()
+
+    def many_transactions(self) -> None:
+        puts = [{"request_put": {"key": b"bulk/%d" % number}} for number in range(128)]
+        request = pb.TxnRequest(success=puts)
+        for call in [self._kv.Txn.future(request, timeout=PATIENCE_SECONDS) for _ in range(500)]:
+            call.result()
+
+    def many_watchers(self) -> None:
+        """They read no event: their client takes what its windows allow."""
+        create = pb.WatchRequest(create_request={"key": b"watched"})
+        stub, put = WatchStub(self._connection), pb.PutRequest(key=b"watched")
+        streams = [stub.Watch(iter([create]), timeout=PATIENCE_SECONDS) for _ in range(1000)]
+        for stream in streams:
+            next(stream)
+        for call in [self._kv.Put.future(put, timeout=PATIENCE_SECONDS) for _ in range(500)]:
+            call.result()
+
     def lease_keys(self) -> None:
         request = pb.LeaseTimeToLiveRequest(ID=LEASE, keys=True)
         LeaseStub(self._connection).LeaseTimeToLive(request, timeout=PATIENCE_SECONDS)
@@ -98,6 +119,9 @@ CASES = {
         lambda asker: asker.delete(prev_kv=True), is_fresh=True
     ),
     "the end of a lease": Case(Asker.revoke, is_fresh=True),
+    "800 pages at once": Case(Asker.many_lists, is_fresh=True),
+    "500 transactions at once": Case(Asker.many_transactions),
+    "500 puts for 1,000 watchers": Case(Asker.many_watchers),
 }
 
 
