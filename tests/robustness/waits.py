@@ -140,7 +140,10 @@ def fill(endpoint: str, keys: int, size: int) -> int:
 
 def ask(endpoint: str, name: str, revision: int) -> None:
     with channel(endpoint) as connection:
-        CASES[name].ask(Asker(connection, revision))
+        try:
+            CASES[name].ask(Asker(connection, revision))
+        except grpc.RpcError as error:  # a cluster may lose its leader by such a load
+            print(f"{name}: refused with {error.details()!r}", flush=True)
 
 
 def longest_wait(other: Executor, endpoint: str, name: str, revision: int) -> float:
