@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .draws import DISTRIBUTIONS, LATEST, UNIFORM, ZIPFIAN
-from .recipes import LIMIT, RECIPES, SCAN_AVERAGE, VALUE_MIN
+from .recipes import BULK_PUTS, LIMIT, RECIPES, SCAN_AVERAGE, VALUE_MIN
 
 if TYPE_CHECKING:
     from .fill import Filling
@@ -23,6 +23,7 @@ GET: Final = "get"
 GET_SERIALIZABLE: Final = "get-serializable"
 GET_COLD: Final = "get-cold"
 TXN: Final = "txn"
+BULK: Final = "bulk"
 PAGE: Final = "page"
 COUNT: Final = "count"
 WATCH: Final = "watch"
@@ -66,6 +67,7 @@ _KINDS: Final = {
     GET_SERIALIZABLE: _Kind("serializable get", 256, 100, changes=False),
     GET_COLD: _Kind("linearizable get, not cached", 2**20, 16, changes=False),
     TXN: _Kind("compare-and-put", 256, 100, written=1.0, filled=False),
+    BULK: _Kind(f"transaction of {BULK_PUTS} puts", 256, 16, BULK_PUTS, BULK_PUTS, filled=False),
     PAGE: _Kind(f"page of {LIMIT} keys", 256, 8, moved=LIMIT, changes=False),
     COUNT: _Kind("exact count of all keys", 256, 8, moved=0.0, changes=False),
     "mixed": _mix("mixed", "70% get, 30% put", UNIFORM),
@@ -313,6 +315,7 @@ class Case:
 
     def workload_of(self, values: Values, keys: int, seed: int, token: int = 0) -> Workload:
         """Its requests and checks, over so many keys; `token` differs from run to run."""
+        from .bulk import Bulk
         from .kube import Kube
         from .leases import Grants, KeepAlives
         from .mixes import Mix
@@ -335,6 +338,7 @@ class Case:
             PUT: Puts,
             REWRITE: Rewrites,
             TXN: Swaps,
+            BULK: Bulk,
             PAGE: Pages,
             COUNT: Counts,
             WATCH: Puts,

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
+from bench.bulk import Bulk
 from bench.fill import Fill, Filling, FillMany
 from bench.mixes import Mix
 from bench.pages import Counts, Pages
@@ -261,6 +262,26 @@ def test_filling_that_was_cut_short_is_found() -> None:
     del answer.responses[-1]
     with pytest.raises(WrongAnswer, match="answered with 99"):
         filling.check(0, framed(answer.SerializeToString()))
+
+
+@pytest.mark.parametrize("size", [0, 100, 300])
+def test_bulk_transactions_go_round_the_keys(size):
+    values = Values(size, 1)
+    bulk, model = Bulk(values, 250), Model()
+    for number in range(3):
+        assert play(bulk, model, number) == 1
+    assert len(model.pairs) == 250
+    for index in range(250):
+        assert values.matches(index + 250 * (index < 50), model.pairs[key_of(index)].value)
+
+
+def test_a_bulk_transaction_that_was_cut_short_is_found():
+    bulk, model = Bulk(VALUES, 1), Model()
+    answer = rpc_pb2.TxnResponse.FromString(message(model.answer(bulk, bulk.request(0))))
+    assert len(model.pairs) == 100
+    del answer.responses[-1]
+    with pytest.raises(WrongAnswer, match="answered with 99"):
+        bulk.check(0, framed(answer.SerializeToString()))
 
 
 def test_wrong_pages_are_found() -> None:
