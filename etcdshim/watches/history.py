@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from math import inf
 from typing import NamedTuple
 
 from etcdshim.backend import Backend
@@ -10,6 +11,7 @@ from etcdshim.limits import Limits
 from etcdshim.watches.events import SharedEvent
 from etcdshim.watches.hub import Watcher
 from etcdshim.watches.index import WatcherIndex
+from etcdshim.watches.recent import RecentEvents
 from racos.mvcc.bounds import Bounds, bounds_of
 from racos.mvcc.steps import Steps
 
@@ -21,6 +23,15 @@ class Piece(NamedTuple):
 
     events: dict[Watcher, list[SharedEvent]]
     reached: int
+
+
+class _Wanted(NamedTuple):
+    """Revisions to read; fewer, once they have come to so much."""
+
+    first: int
+    last: int
+    bytes_max: int
+    events_max: float = inf
 
 
 class Sweep:
@@ -57,37 +68,73 @@ class Sweep:
 
 
 def read_history(
-    backend: Backend, watchers: Sequence[Watcher], target: int, limits: Limits
+    backend: Backend,
+    watchers: Sequence[Watcher],
+    target: int,
+    limits: Limits,
+    recent: RecentEvents | None = None,
 ) -> Steps[Piece]:
     """One pass over the history from the least position on, for all `watchers` together.
 
     Ends at `target`, or earlier: after watch_catch_up_revisions, or once the events found come to
-    watch_catch_up_bytes. A revision is never split. No position may be compacted.
+    watch_catch_up_bytes. A revision is never split. No position may be compacted. A watcher that
+    is read for alone shares its events with those of other streams, by `recent`.
     """
     first = min(watcher.position for watcher in watchers)
     last = min(first + limits.watch_catch_up_revisions - 1, target)
     reached = [watcher for watcher in watchers if watcher.position <= last]
+    wanted = _Wanted(first, last, limits.watch_catch_up_bytes)
+    if recent is not None and len(reached) == 1 and not reached[0].is_filtered:
+        return (yield from _read_shared(backend, reached[0], wanted, recent))
+    return (yield from _read(backend, reached, _keys_of(reached or watchers), wanted))
+
+
+def _read_shared(
+    backend: Backend, watcher: Watcher, wanted: _Wanted, recent: RecentEvents
+) -> Steps[Piece]:
+    """What is not known is read one step at a time: meanwhile others may read on."""
+    first, last, room, _ = wanted
+    events: list[SharedEvent] = []
+    while True:
+        known = recent.since(watcher.span, first, last, room, backend.compact_revision)
+        events += known.events
+        first, room = known.reached + 1, room - known.size
+        if first <= last and room > 0:
+            epoch, rest = recent.epoch, _Wanted(first, last, room, _EVENTS_PER_STEP)
+            piece = yield from _read(backend, (watcher,), _keys_of((watcher,)), rest)
+            more = piece.events.get(watcher, [])
+            recent.add(watcher.span, first, piece.reached, more, epoch)
+            events += more
+            first, room = piece.reached + 1, room - sum([each.size for each in more])
+        if first > last or room <= 0:
+            return Piece({watcher: events} if events else {}, first - 1)
+        yield
+
+
+def _read(
+    backend: Backend, watchers: Sequence[Watcher], keys: Bounds, wanted: _Wanted
+) -> Steps[Piece]:
     index: WatcherIndex[Watcher] = WatcherIndex()
-    for watcher in reached:
+    for watcher in watchers:
         index.add(watcher.span, watcher)
     found: dict[Watcher, list[SharedEvent]] = {}
     size = seen = 0
-    for revision, events in backend.history(first, last, _keys_of(reached or watchers)):
+    for revision, events in backend.history(wanted.first, wanted.last, keys):
         if not events:
             yield
         for event in events:
-            seen += 1
-            if not seen % _EVENTS_PER_STEP:
+            if seen and not seen % _EVENTS_PER_STEP:
                 yield
+            seen += 1
             shared: SharedEvent | None = None
             for watcher in index.matching(event.kv.key):
                 if revision >= watcher.position and watcher.wants(event):
                     shared = shared or SharedEvent(event)
                     found.setdefault(watcher, []).append(shared)
                     size += shared.size
-        if size >= limits.watch_catch_up_bytes:
+        if size >= wanted.bytes_max or seen >= wanted.events_max:
             return Piece(found, revision)
-    return Piece(found, last)
+    return Piece(found, wanted.last)
 
 
 def _keys_of(watchers: Sequence[Watcher]) -> Bounds:

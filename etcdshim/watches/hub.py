@@ -32,6 +32,7 @@ from etcdshim.rpc.asgi import GrpcError
 from etcdshim.rpc.internal_errors import report
 from etcdshim.watches.events import Answer, SharedEvent, header_field, watch_id_field
 from etcdshim.watches.index import Span, WatcherIndex
+from etcdshim.watches.recent import RecentEvents
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
 from racos.mvcc.history import FEW_EVENTS
@@ -151,6 +152,7 @@ class Hub:
         "_unsubscribe",
         "_work",
         "dispatched",
+        "recent",
     )
 
     def __init__(self, backend: Backend, headers: Headers) -> None:
@@ -159,6 +161,7 @@ class Hub:
         self._index: WatcherIndex[Watcher] = WatcherIndex()
         self._sessions: dict[Session, None] = {}
         self._stopped = False
+        self.recent = RecentEvents()  # for the streams
         self.dispatched = backend.revision  # newest revision handed to the synced watchers
         self._target = self.dispatched  # newest one that we were told of
         # Revisions that are still to be dispatched: few, unless one before them takes long.
@@ -264,6 +267,7 @@ class Hub:
         self._steps = None
         self._pending.clear()
         self._backlog = 0
+        self.recent.forget()
         self.dispatched = self._target = revision
 
     def _lose_synced(self, last: int) -> None:

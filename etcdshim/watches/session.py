@@ -16,7 +16,7 @@ from typing import TypeAlias
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission
 from etcdshim.api.header import Headers
-from etcdshim.api.long_work import finish, others_first
+from etcdshim.api.long_work import finish
 from etcdshim.backend import Backend
 from etcdshim.errors import (
     WATCH_DUPLICATE_ID,
@@ -287,9 +287,8 @@ class WatchSession:
             if self._outbox:
                 await self._send(*self._outbox[0])
             elif self._behind:
-                await admission.wait()
+                await admission.wait()  # history may be long
                 await self._catch_up()
-                await others_first()  # history may be long
             else:
                 await self._duplex.rest()
 
@@ -317,7 +316,8 @@ class WatchSession:
         target = self._hub.dispatched
         watchers = self._sweep.choose(self._behind, target)
         try:
-            piece = await finish(read_history(self._backend, watchers, target, self._limits))
+            steps = read_history(self._backend, watchers, target, self._limits, self._hub.recent)
+            piece = await finish(steps)
         except Compacted:
             return  # meanwhile: next time they are told
         except BackendFailure as failure:

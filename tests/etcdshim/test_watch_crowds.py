@@ -1,13 +1,17 @@
-"""Many watchers and many writes at once: revisions are joined, and others go on meanwhile."""
+"""Many watchers and many writes at once: they share the work, and others go on meanwhile."""
 
 import asyncio
+import random
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
+from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.watches import recent
 from racos.mvcc.command import DeleteRange, Put, Txn
 from tests.etcdshim.fakes import make_server, summary, told_at_once
+from tests.etcdshim.test_watch import limited
 
 ALL = {"key": b"a", "range_end": b"z"}
 
@@ -135,3 +139,106 @@ async def test_a_long_revision_has_its_pauses_however_much_waits_behind_it():
         for _ in range(10):
             await asyncio.sleep(0)
         assert 0 < answered(clients) < len(clients)
+
+
+@pytest.fixture
+def made(monkeypatch):
+    """The revisions whose events were made from the history, each as often as they were."""
+    found, history = [], MemoryBackend.history
+
+    def noting(self, *wanted):
+        for revision, events in history(self, *wanted):
+            found.append(revision)
+            yield revision, events
+
+    monkeypatch.setattr(MemoryBackend, "history", noting)
+    return found
+
+
+async def replay(server, start, **request):
+    async with server.watch() as client:
+        await client.create(**(ALL | request), start_revision=start)
+        return await client.settle()
+
+
+async def test_a_crowd_that_is_behind_has_its_events_made_once_and_catches_up(made):
+    server = make_server()
+    write(server, puts(900))
+    async with AsyncExitStack() as stack:
+        clients = [await stack.enter_async_context(server.watch()) for _ in range(200)]
+        for place, client in enumerate(clients):
+            client.ask(pb.WatchRequest(create_request={**ALL, "start_revision": 2 + place}))
+        for _ in range(100):
+            await asyncio.sleep(0)
+            write(server, puts(2))
+        assert server.services._watch._hub.count() == (200, 0)
+        answers = await clients[-1].settle()
+    assert [each for some in revisions(answers) for each in some] == list(range(201, 1102))
+    assert len(made) < 2 * 1100
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_what_others_have_read_is_what_one_reads_alone(seed, monkeypatch):
+    monkeypatch.setattr(recent, "SPAN_BYTES_MAX", 4000)
+    rng, shared, alone = random.Random(seed), *[limited(watch_catch_up_bytes=3000) for _ in "ab"]
+    for _ in range(40):
+        keys = rng.sample([b"a", b"b", b"c", b"~"], rng.randint(1, 3))
+        commands = [Txn((), tuple(Put(key, bytes(rng.randrange(200))) for key in keys))] * 2
+        for server in (shared, alone):
+            write(server, commands)
+    async with shared.watch() as keeping:
+        await keeping.create(key=b"other")
+        for _ in range(40):
+            start = rng.randint(2, 81)
+            asked = {"range_end": rng.choice((b"b", b"z")), "prev_kv": rng.random() < 0.5}
+            assert await replay(shared, start, **asked) == await replay(alone, start, **asked)
+
+
+async def compact(server):
+    await server.compact(2)
+
+
+async def hide_the_state(server):
+    server.backend._listeners[0](0, 0)  # as a node does that has found its state wrong
+    write(server, [])
+
+
+async def wait(_server):
+    await asyncio.sleep(0.3)
+
+
+@pytest.mark.parametrize("between", [None, compact, hide_the_state, wait])
+async def test_events_are_not_kept_for_long_nor_beyond_their_state(between, made, monkeypatch):
+    monkeypatch.setattr(recent, "KEPT_SECONDS", 0.2 if between is wait else 60)
+    server = make_server()
+    write(server, puts(20))
+    async with server.watch() as keeping:
+        await keeping.create(key=b"other")
+        first = await replay(server, 5)
+        if between:
+            await between(server)
+        made.clear()
+        assert await replay(server, 5) == first
+    assert bool(made) == bool(between)
+
+
+async def test_two_that_read_the_same_at_once_leave_it_once():
+    server = make_server()
+    write(server, [Txn((), tuple(puts(200)))] * 3)
+    async with server.watch() as keeping:
+        await keeping.create(key=b"other")
+        one, two = await asyncio.gather(replay(server, 2), replay(server, 2))
+        assert one == two == await replay(server, 2)
+    assert revisions(one) == [[2] * 200 + [3] * 200 + [4] * 200]
+
+
+async def test_what_is_being_read_when_all_is_forgotten_is_not_kept(made):
+    server = make_server()
+    write(server, [Txn((), tuple(puts(1000)))])
+    async with server.watch() as client:
+        await client.create(**ALL, start_revision=2)
+        assert made, "it has begun"
+        assert client.stream.answers.empty()
+        server.services._watch._hub.recent.forget()
+        assert await client.settle() == await replay(server, 2)
+    assert made == [2, 2]
