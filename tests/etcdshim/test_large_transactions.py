@@ -8,6 +8,7 @@ from etcdshim.api import convert, quota
 from etcdshim.api.header import Headers
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.rpc.asgi import GrpcError
 from racos.mvcc.command import DeleteResult, PutResult, TxnResult
 from tests.etcdshim.fakes import make_server
 
@@ -40,3 +41,11 @@ async def test_near_the_quota_the_exact_cost_counts():
     request = pb.TxnRequest(success=[{"request_put": {"key": b"k", "value": bytes(5000)}}])
     assert quota.cost_max(request.ByteSize()) > 20_000
     assert (await server.txn(request)).succeeded
+
+
+async def test_many_small_puts_cost_far_more_than_their_message():
+    server = make_server(quota_bytes=20_000)
+    request = pb.TxnRequest(success=[{"request_put": {"key": b"%d" % key}} for key in range(128)])
+    assert request.ByteSize() < 2000
+    with pytest.raises(GrpcError, match="database space exceeded"):
+        await server.txn(request)

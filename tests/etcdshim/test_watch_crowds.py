@@ -242,3 +242,41 @@ async def test_what_is_being_read_when_all_is_forgotten_is_not_kept(made):
         server.services._watch._hub.recent.forget()
         assert await client.settle() == await replay(server, 2)
     assert made == [2, 2]
+
+
+async def is_read_again(server, made, start, **request):
+    made.clear()
+    assert await replay(server, start, **request)
+    return bool(made)
+
+
+async def test_events_are_kept_of_eight_ranges(made):
+    server = make_server()
+    write(server, puts(3))
+    ends = [b"z%d" % number for number in range(9)]
+    async with crowd(server, 1):
+        for end in ends:
+            await replay(server, 2, range_end=end)
+        assert not await is_read_again(server, made, 2, range_end=ends[1])
+        assert await is_read_again(server, made, 2, range_end=ends[0])
+
+
+async def test_of_a_range_the_newest_four_mebibytes_are_kept(made):
+    server = make_server()
+    write(server, puts(60, 100_000))
+    async with crowd(server, 1):
+        await replay(server, 2)
+        assert not await is_read_again(server, made, 25)
+        assert await is_read_again(server, made, 15)
+
+
+@pytest.mark.parametrize(("events", "is_kept"), [(4096, True), (4097, False)])
+async def test_a_revision_of_very_many_events_is_not_kept(events, is_kept, made):
+    server = make_server()
+    write(server, [Txn((), tuple(puts(events)))])
+    async with crowd(server, 1):
+        for _ in range(2):
+            made.clear()
+            async with crowd(server, 1, start_revision=2) as (client,):
+                assert len((await client.next()).events) == events
+    assert bool(made) != is_kept

@@ -25,6 +25,7 @@ from racos.mvcc.command import CodedValue, DeleteRange, Put, Txn
 from tests.etcdshim.fakes import Server, WatchClient, told_at_once
 
 KEYS = (b"a", b"ab", b"b", b"c")
+INLINE_LIMIT = 100
 TIGHT = replace(
     Limits(),
     watch_outbox_entries=3,
@@ -38,7 +39,7 @@ class LateBackend(MemoryBackend):
     """Half of the coded values are in memory; loading the others takes a random while."""
 
     def __init__(self, rng: random.Random) -> None:
-        super().__init__(inline_limit=100)
+        super().__init__(inline_limit=INLINE_LIMIT)
         self._rng = rng
 
     def cached(self, value: CodedValue) -> bytes | None:
@@ -155,9 +156,13 @@ async def write(server: Server, rng: random.Random, log: list[Change]) -> None:
 
 
 async def write_some(server, rng, log, count):
+    before = len(log)
     with told_at_once(server.backend):  # nothing in here lets others run
         for _ in range(count):
             await write(server, rng, log)
+    for _, _, value, _ in log[before:]:
+        if len(value) > INLINE_LIMIT:
+            await asyncio.sleep(0)  # others run while a coded value is fetched
 
 
 def random_create(rng: random.Random, revision: int, oldest: int) -> pb.WatchCreateRequest:

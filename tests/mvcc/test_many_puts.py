@@ -227,6 +227,8 @@ def test_a_transaction_of_writes_leaves_what_it_leaves_inside_another(seed, shar
         for store in (flat, nested):
             store.commit()
     assert entries_of(flat) == entries_of(nested)
+    if shares_of_puts == (1,):
+        assert list(flat.shelf.scan(b"", KEYS_END)) == list(nested.shelf.scan(b"", KEYS_END))
     assert events_of(flat) == events_of(nested)
     assert referred[0] == referred[1]
     assert (flat.puts, flat.deletes, flat.txns) == (nested.puts, nested.deletes, nested.txns)
