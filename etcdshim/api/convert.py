@@ -55,6 +55,7 @@ def to_delete(request: pb.DeleteRangeRequest) -> DeleteRange:
 
 
 def to_txn(request: pb.TxnRequest) -> Txn:
+    """Of one that etcd has checked. A client's is made by `checks.check_txn`."""
     return Txn(
         tuple(map(to_compare, request.compare)),
         tuple(map(_to_operation, request.success)),
@@ -89,7 +90,7 @@ def _to_operation(operation: pb.RequestOp) -> Operation:
             return to_put(operation.request_put)
         case "request_delete_range":
             return to_delete(operation.request_delete_range)
-        case _:  # checks.check_txn has refused an operation without content
+        case _:  # an operation without content was refused
             return to_txn(operation.request_txn)
 
 

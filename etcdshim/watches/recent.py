@@ -20,9 +20,8 @@ __all__ = ["Known", "RecentEvents"]
 SPANS_MAX: Final = 8
 SPAN_BYTES_MAX: Final = 4 << 20
 KEPT_SECONDS: Final = 10.0
-_ADDED_MAX: Final = (
-    4096  # events at a time; a revision may have millions, which are not gone through
-)
+# Events at a time: a revision may have millions, which are not gone through.
+_ADDED_MAX: Final = 4096
 
 
 class Known(NamedTuple):

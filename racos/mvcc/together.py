@@ -1,7 +1,7 @@
 """Transactions that write single keys which differ, and do nothing else.
 
 None of their operations sees what another one has done. So the index is given all puts at a time,
-and all deletions, for half of what they cost one by one (`mvcc.txn.TxnRun`).
+and all deletions, which costs less than one by one (`mvcc.txn.TxnRun`).
 """
 
 from __future__ import annotations
