@@ -14,8 +14,7 @@ from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.lease import LeaseTable
 from racos.mvcc.longtxn import Reading
-from racos.mvcc.ranges import KEYS_PER_STEP
-from racos.mvcc.steps import Steps
+from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
 from racos.mvcc.txn import Leaf, Path, Removals, check_ranges, leaves_of, removals_in, span_of
 
 __all__ = ["Preparation"]
@@ -64,7 +63,7 @@ class Preparation:
                     check_ranges(leaves, revision, readable_from)
                 except StoreError:
                     return  # it will be refused
-                yield from own._read(reading, leaves, revision)
+                yield from own._read(reading, index, leaves, revision)
             own.removals = removals_in(leaves, index, leases, revision + 1)
             yield from own._remove()
 
@@ -72,7 +71,9 @@ class Preparation:
         own.steps = (KEYS_PER_STEP if keys is None else keys for keys in steps())
         return own
 
-    def _read(self, reading: Reading, leaves: Sequence[Leaf], revision: int) -> Steps[None]:
+    def _read(
+        self, reading: Reading, index: KeyIndex, leaves: Sequence[Leaf], revision: int
+    ) -> Iterator[int | None]:
         """A range sees the transaction's writes before it, unless it names a revision."""
         written: list[tuple[bytes, bytes]] = []
         for leaf in leaves:
@@ -82,6 +83,10 @@ class Preparation:
                 self.reads.append((yield from reading.range(leaf)))
             else:
                 self.reads.append(None)
+                if leaf.range_end and index.order.reaches(leaf.range_end):
+                    # It is read when the command is applied; others go on before the next such.
+                    start, stop = fetch_window(leaf, *index.order.span(leaf.key, leaf.range_end))
+                    yield stop - start
 
     def _remove(self) -> Iterator[int]:
         for removal in self.removals.values():

@@ -13,6 +13,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from racos.mvcc.command import KeyValue, Range, RangeResult, SortOrder, SortTarget
+from racos.mvcc.encoding import record_fields
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.listing import Listing
@@ -25,6 +26,12 @@ SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
     SortTarget.MOD: itemgetter(KeyValue._fields.index("mod_revision")),
     SortTarget.VALUE: itemgetter(KeyValue._fields.index("value")),
 }
+_NUMBER_AT: Final[dict[int, Callable[[Any], int]]] = {  # among the fields of a record
+    SortTarget.CREATE: itemgetter(0),
+    SortTarget.MOD: itemgetter(1),
+    SortTarget.VERSION: itemgetter(2),
+}
+_ANY: Final = 1 << 63  # no revision is as far from 0
 
 KEYS_PER_STEP: Final = 512  # a millisecond or less
 SHORT_KEYS: Final = 64  # of a range whose names are taken, however few of them are wanted
@@ -125,7 +132,7 @@ def arrange(request: Range, current: int, count: int, fetched: Sequence[KeyValue
     if isinstance(fetched, Listing) and len(fetched) > _FEW_KEYS and is_plain(request):
         listing = fetched.without_values() if request.keys_only else fetched
         return cut_listing(request, current, count, listing)
-    kvs = filtered(request, fetched)
+    kvs = filtered(request, narrowed(request, fetched))
     if _has_coded_order(request, kvs):
         return RangeResult(current, tuple(kvs), count, False, request)
     return _cut(request, current, count, _sort(request, kvs))
@@ -141,6 +148,34 @@ def cut_listing(request: Range, current: int, count: int, listing: Listing) -> R
     """The answer to a plain request."""
     more = 0 < request.limit < len(listing)
     return RangeResult(current, listing.part(0, request.limit) if more else listing, count, more)
+
+
+def narrowed(request: Range, kvs: Sequence[KeyValue]) -> Sequence[KeyValue]:
+    """Without those that their revisions alone keep out of the answer, and from telling `more`.
+
+    Who waits for a lock asks for one key of all that wait. To decode them takes most of the time.
+    """
+    if not isinstance(kvs, Listing) or len(kvs) <= _FEW_KEYS:
+        return kvs
+    places: Sequence[int] = range(len(kvs))
+    for target, least, most in (
+        (SortTarget.CREATE, request.min_create_revision, request.max_create_revision),
+        (SortTarget.MOD, request.min_mod_revision, request.max_mod_revision),
+    ):
+        if least or most:
+            numbers, least, most = _numbers(kvs, target), least or -_ANY, most or _ANY
+            places = [place for place in places if least <= numbers[place] <= most]
+    if request.sort_target in _NUMBER_AT and 0 < request.limit < len(places):
+        descends = request.sort_order == SortOrder.DESCEND
+        number = _numbers(kvs, request.sort_target).__getitem__
+        places = sorted(sorted(places, key=number, reverse=descends)[: request.limit + 1])
+    if len(places) == len(kvs):
+        return kvs
+    return Listing([kvs.keys[place] for place in places], [kvs.records[place] for place in places])
+
+
+def _numbers(listing: Listing, target: int) -> list[int]:
+    return list(map(_NUMBER_AT[target], map(record_fields, listing.records)))
 
 
 def filtered(request: Range, kvs: Sequence[KeyValue]) -> list[KeyValue]:

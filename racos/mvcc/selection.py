@@ -21,6 +21,7 @@ from racos.mvcc.ranges import (
     cut_listing,
     filtered,
     is_plain,
+    narrowed,
     without_value,
 )
 from racos.mvcc.steps import Steps
@@ -81,7 +82,7 @@ class _Selection:
         self.coded: list[KeyValue] = []  # whose places depend on bytes that are not here
 
     def add(self, part: Sequence[KeyValue]) -> None:
-        kvs = filtered(self._request, part)
+        kvs = filtered(self._request, narrowed(self._request, part))
         if self.is_by_value:
             self.coded += [kv for kv in kvs if not isinstance(kv.value, bytes)]
             kvs = [kv for kv in kvs if isinstance(kv.value, bytes)]

@@ -6,14 +6,24 @@ import random
 
 import pytest
 
-from racos.mvcc import longrange, selection
-from racos.mvcc.command import Compact, DeleteRange, Put, Range, RangeResult, Txn
+from racos.mvcc import longrange, ranges, selection
+from racos.mvcc.command import (
+    Compact,
+    DeleteRange,
+    Put,
+    Range,
+    RangeResult,
+    SortOrder,
+    SortTarget,
+    Txn,
+)
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import Steps
 from racos.mvcc.store import Store
 from tests.mvcc.coded import coded, plain_result
 
 KEYS = 60
+FILTERS = "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision"
 
 
 def write(store: Store, rng: random.Random) -> None:
@@ -118,3 +128,21 @@ def test_long_is_what_fetches_many_keys() -> None:
     assert not store.is_long(Range(b"0000"))
     assert store.is_long(Range(b"0", b"\0", limit=100, revision=100))
     assert not store.is_long(Range(b"0", b"\0", limit=100, revision=1990))
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_keys_are_chosen_by_their_records_as_by_their_versions(seed):
+    rng, store = random.Random(seed), Store()
+    for _ in range(200):  # many have equal revisions
+        keys = rng.sample(range(KEYS), rng.randint(1, 8))
+        store.apply(Txn((), tuple(Put(b"%02d" % key, b"%d" % (key % 7)) for key in keys), ()))
+    listing = store.range(Range(b"0", b"\0")).kvs
+    for _ in range(500):
+        filters = [
+            rng.choice((0, 0, 0, -1, rng.randrange(30), rng.randrange(202))) for _ in range(4)
+        ]
+        request = a_range(rng, store)._replace(**dict(zip(FILTERS, filters, strict=True)))
+        wanted = ranges.arrange(request, 9, KEYS, list(listing))
+        assert ranges.arrange(request, 9, KEYS, listing) == wanted
+    oldest = Range(b"0", b"\0", 1, 0, SortOrder.ASCEND, SortTarget.CREATE)
+    assert len(ranges.narrowed(oldest, listing)) == 2

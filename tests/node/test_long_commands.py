@@ -15,7 +15,10 @@ from racos.mvcc.command import (
     LeaseGrant,
     LeaseRevoke,
     Put,
+    Range,
     Result,
+    SortOrder,
+    SortTarget,
     Txn,
 )
 from racos.mvcc.store import Store
@@ -124,3 +127,19 @@ def test_many_deletions_of_a_few_keys_each_are_applied_in_steps():
         left.append(store.count(b"0", b":"))
     assert left[-1] == 0
     assert max(before - now for before, now in pairwise(left)) <= 110
+
+
+def test_many_who_join_the_line_for_a_lock_are_applied_in_steps():
+    store = Store()
+    for number in range(60):
+        store.apply(Put(b"l/%03d" % number))
+    oldest = Range(b"l/", b"l0", 1, 0, SortOrder.ASCEND, SortTarget.CREATE)
+    joining = [Txn((), (Put(b"l/new%d" % number), oldest), ()) for number in range(30)]
+    queue, outcomes = Applier(store, None, lambda *_: None), [Outcome() for _ in joining]
+    queue.add(0, joining, outcomes)
+    revisions = [store.revision]
+    while queue.waiting:
+        queue.run(in_steps=True)
+        revisions.append(store.revision)
+    assert max(now - before for before, now in pairwise(revisions)) <= 2
+    assert [each.result.responses[1].count for each in outcomes] == list(range(61, 91))
