@@ -14,6 +14,9 @@ class Limits:
 
     max_request_bytes: int = 1536 * KIB  # serialized write request, with etcd's small overhead
     max_txn_ops: int = 128  # compares, or operations of one branch; nested ones share the rest
+    txn_operations_under_way: int = 8000  # of large transactions that write; others wait
+    txn_waiting_seconds: float = 7.0  # for that: as long as a write waits to be proposed
+    txn_waiting_bytes: int = 256 * KIB * KIB  # ... and as much as may wait to be
     answer_bytes: int = 2**31 - 1  # of one message, as in etcd
     lease_ttl_min: int = 2  # seconds; etcd: one and a half election timeouts, rounded up
     lease_ttl_max: int = 9_000_000_000  # seconds

@@ -11,6 +11,7 @@ from typing import TypeVar
 import bcrypt
 
 from etcdshim.errors import Refusal
+from etcdshim.waiting import Bounds, Places
 
 T = TypeVar("T")
 
@@ -42,7 +43,7 @@ class Passwords:
     def __init__(self, cost: int = COST) -> None:
         self._cost = cost
         self._threads = ThreadPoolExecutor(THREADS, "password")
-        self._waiting = 0
+        self._places = Places(THREADS, Bounds(calls=WAITING_MAX - THREADS))
 
     async def hash(self, password: str) -> bytes:
         """Raises GrpcError for one that is too long, or if too many wait."""
@@ -51,19 +52,14 @@ class Passwords:
             raise Refusal.PASSWORD_TOO_LONG.error()
         return await self._run(lambda: bcrypt.hashpw(data, bcrypt.gensalt(self._cost, b"2a")))
 
-    async def fits(self, password: str, hashed: bytes) -> bool:
+    async def fits(self, password: str, hashed: bytes, deadline: float | None = None) -> bool:
         """Whether the hash is of that password. Raises GrpcError if too many wait."""
         data = password.encode()[:BYTES_MAX]
-        return bool(hashed) and await self._run(lambda: _fits(data, hashed))
+        return bool(hashed) and await self._run(lambda: _fits(data, hashed), deadline)
 
-    async def _run(self, work: Callable[[], T]) -> T:
-        if self._waiting >= WAITING_MAX:
-            raise Refusal.TOO_MANY_REQUESTS.error()
-        self._waiting += 1
-        try:
+    async def _run(self, work: Callable[[], T], deadline: float | None = None) -> T:
+        async with self._places.take(deadline):
             return await asyncio.get_running_loop().run_in_executor(self._threads, work)
-        finally:
-            self._waiting -= 1
 
     def close(self) -> None:
         self._threads.shutdown(wait=False, cancel_futures=True)

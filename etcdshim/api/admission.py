@@ -2,23 +2,22 @@
 
 One barrier lets all of them go on at once, as when many clients list a prefix after an outage. A
 member that answered them in a row would be silent for seconds, to other members as well. So they
-get a share of each turn of the loop, and the others wait in the order in which they came.
+get a share of each turn of the loop, and the others wait in line (`etcdshim.waiting`).
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from time import perf_counter
-from typing import Final, TypeAlias
+from typing import Final
 from weakref import WeakKeyDictionary
+
+from etcdshim.waiting import Waiter, WaitingLine
 
 __all__ = ["wait"]
 
 SHARE_SECONDS: Final = 0.01  # of a turn, from the first such read on
 _WOKEN_MAX: Final = 64  # in a turn: the shortest reads use up the share, and to be woken costs too
-
-_Line: TypeAlias = deque[asyncio.Future[None]]
 
 
 class _Queue:
@@ -28,8 +27,8 @@ class _Queue:
 
     def __init__(self) -> None:
         self.length = 0  # those that were woken and have not run yet count too
-        self._waiting: _Line = deque()
-        self._passed_over: _Line = deque()  # in this turn
+        self._waiting = WaitingLine()
+        self._passed_over: list[Waiter] = []  # in this turn
         self._ends_at: float | None = None  # of this turn's share, once it has begun
         self._is_timed = False  # `_next_turn` is going to be called
 
@@ -40,19 +39,20 @@ class _Queue:
         self._time(loop)
         return True
 
-    async def join(self, loop: asyncio.AbstractEventLoop) -> None:
+    async def join(self, loop: asyncio.AbstractEventLoop, own: Waiter) -> None:
         self.length += 1
         try:
-            await self._woken(self._waiting, loop)
+            self._waiting.add(own)
+            self._time(loop)
+            await own.woken
             while not self.has_time(loop):
-                await self._woken(self._passed_over, loop)
+                own.woken = loop.create_future()
+                self._passed_over.append(own)
+                self._time(loop)
+                await own.woken
         finally:
+            self._waiting.discard(own)
             self.length -= 1
-
-    def _woken(self, line: _Line, loop: asyncio.AbstractEventLoop) -> asyncio.Future[None]:
-        line.append(loop.create_future())
-        self._time(loop)
-        return line[-1]
 
     def _time(self, loop: asyncio.AbstractEventLoop) -> None:
         if not self._is_timed:
@@ -61,23 +61,23 @@ class _Queue:
 
     def _next_turn(self, loop: asyncio.AbstractEventLoop) -> None:
         self._ends_at, self._is_timed = None, False
-        waiting = self._waiting
-        waiting.extendleft(reversed(self._passed_over))
-        self._passed_over.clear()
-        if not waiting:
+        while self._passed_over:
+            self._waiting.put_back(self._passed_over.pop())
+        if not self._waiting:
             return
-        for _ in range(min(len(waiting), _WOKEN_MAX)):
-            if not (first := waiting.popleft()).done():  # else its call was cancelled
-                first.set_result(None)
+        now = loop.time()
+        for _ in range(min(len(self._waiting), _WOKEN_MAX)):
+            self._waiting.wake(now)
         self._time(loop)  # behind them
 
 
 _queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue] = WeakKeyDictionary()
 
 
-async def wait() -> None:
-    """Until this turn has time for another such read; mostly not at all."""
+async def wait(deadline: float | None = None) -> None:
+    """Until this turn has time for another such read; mostly not at all. `deadline` is that of the
+    call."""
     loop = asyncio.get_running_loop()
     queue = _queues.get(loop) or _queues.setdefault(loop, _Queue())
     if queue.length or not queue.has_time(loop):
-        await queue.join(loop)
+        await queue.join(loop, Waiter(loop, deadline))

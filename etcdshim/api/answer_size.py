@@ -16,9 +16,10 @@ from etcdshim.rpc.asgi import GrpcError
 from racos.mvcc.command import DeleteResult, KeyValue, PutResult, RangeResult, Result, TxnResult
 from racos.mvcc.listing import Listing
 
-__all__ = ["check"]
+__all__ = ["check", "estimate"]
 
 _KEYS_PER_STEP: Final = 1024
+_SAMPLED: Final = 16  # keys of a list
 
 
 async def check(result: Result, limits: Limits) -> None:
@@ -29,7 +30,7 @@ async def check(result: Result, limits: Limits) -> None:
     size = unpaused = 0
     for kvs in lists:
         for start in range(0, len(kvs), _KEYS_PER_STEP):
-            size += _size(kvs, start, start + _KEYS_PER_STEP)
+            size += _size(kvs, slice(start, start + _KEYS_PER_STEP))
             unpaused += min(len(kvs) - start, _KEYS_PER_STEP)
             if unpaused >= _KEYS_PER_STEP:
                 unpaused = 0
@@ -37,6 +38,15 @@ async def check(result: Result, limits: Limits) -> None:
     if size > limits.answer_bytes:
         text = f"grpc: trying to send message larger than max ({size} vs. {limits.answer_bytes})"
         raise GrpcError(int(Code.RESOURCE_EXHAUSTED), text)
+
+
+def estimate(result: Result) -> int:
+    """The bytes of its keys and values, by a few of each list."""
+    size = 0
+    for kvs in filter(None, _lists(result)):
+        sample = slice(None, None, len(kvs) // _SAMPLED + 1)
+        size += _size(kvs, sample) * len(kvs) // len(range(len(kvs))[sample])
+    return size
 
 
 def _lists(result: Result) -> Iterator[Sequence[KeyValue]]:
@@ -54,10 +64,10 @@ def _lists(result: Result) -> Iterator[Sequence[KeyValue]]:
             yield from _lists(nested)
 
 
-def _size(kvs: Sequence[KeyValue], start: int, stop: int) -> int:
+def _size(kvs: Sequence[KeyValue], part: slice) -> int:
     if isinstance(kvs, Listing):
-        return kvs.part(start, stop).size_bytes()
+        return Listing(kvs.keys[part], kvs.records[part]).size_bytes()
     return sum(
         len(key) + (len(value) if isinstance(value, bytes) else value.length)
-        for key, _, _, _, value, _ in kvs[start:stop]
+        for key, _, _, _, value, _ in kvs[part]
     )

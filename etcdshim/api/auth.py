@@ -100,7 +100,7 @@ class AuthService:
                 raise _refused(request.name)
             if user.no_password:
                 raise Refusal.NO_PASSWORD_USER.error()
-            if not await self._passwords.fits(request.password, user.password):
+            if not await self._passwords.fits(request.password, user.password, call.deadline):
                 raise _refused(request.name)
             try:
                 token = await self._tokens.make(request.name)

@@ -12,6 +12,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from racos.mvcc.bounds import Bounds, bounds_of, is_within
 from racos.mvcc.command import DeleteRange, Operation, Put, Range, Txn
 
+FEW_OPERATIONS = 16  # of a transaction that is read at once
 _SORT_ORDERS = frozenset(pb.RangeRequest.SortOrder.values())
 _SORT_TARGETS = frozenset(pb.RangeRequest.SortTarget.values())
 
@@ -147,6 +148,18 @@ def _branch_writes(branch: Sequence[Operation]) -> _Writes:
         writes.delete(success.spans + failure.spans)
     writes.put([each.key for each in branch if type(each) is Put])
     return writes
+
+
+def operations_about(request: pb.TxnRequest) -> int:
+    """Of the larger branch, or the guards, with nested ones. Of many, the first stands for all: to
+    look at each is a good part of reading it."""
+    success, failure = request.success, request.failure
+    count = max(len(request.compare), len(success), len(failure))
+    looked_at = [*success, *failure] if count <= FEW_OPERATIONS else success[:1] + failure[:1]
+    nested = sum(
+        [operations_about(op.request_txn) for op in looked_at if op.HasField("request_txn")]
+    )
+    return count + nested * (1 if count <= FEW_OPERATIONS else count)
 
 
 def is_read_only(request: pb.TxnRequest) -> bool:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
+from typing import Final
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
 from etcdshim.api import admission, answer_size, convert, long_answers, long_work, quota, values
 from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import (
+    FEW_OPERATIONS,
     SizeCheck,
     check_delete,
     check_put,
@@ -16,27 +19,33 @@ from etcdshim.api.checks import (
     check_txn,
     is_read_only,
     is_serializable,
+    operations_about,
 )
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.large_put import AnyPut
+from etcdshim.api.long_lists import LongLists
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call
 from etcdshim.rpc.call import Reply
+from etcdshim.waiting import Bounds, Places
 from racos.mvcc.auth.errors import UserEmpty
 from racos.mvcc.command import (
     Compact,
     DeleteResult,
     PutResult,
+    Range,
     RangeResult,
     Result,
     Txn,
     TxnResult,
 )
+from racos.mvcc.txn import ranges_of
 
 _DROPPING_SECONDS = 0.01  # between two looks at how far a compaction is
+_LARGEST_AT_ONCE: Final = 4  # transactions: as many as a member has batches in flight
 
 
 class KvService:
@@ -51,7 +60,9 @@ class KvService:
         "_backend",
         "_gate",
         "_headers",
+        "_large_writes",
         "_limits",
+        "_lists",
         "_quota",
         "_responses",
         "_size",
@@ -66,6 +77,11 @@ class KvService:
         self._limits = limits
         self._headers = headers
         self._responses = convert.Responses(headers)
+        self._lists = LongLists(backend)
+        self._large_writes = Places(
+            limits.txn_operations_under_way,
+            Bounds(size_bytes=limits.txn_waiting_bytes, seconds=limits.txn_waiting_seconds),
+        )
         self._quota = quota.Quota(backend)
         self._size = SizeCheck(limits.max_request_bytes, backend.member_id)
 
@@ -79,17 +95,14 @@ class KvService:
             elif is_ahead([command], self._backend):
                 await catch_up(self._backend)
             if command.range_end:
-                await admission.wait()
+                await admission.wait(call.deadline)
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
-            if command.range_end and self._backend.is_long(command):
-                result = await long_work.finish(self._backend.range_in_steps(command))
-                self._access.check(command, call)  # it may not have begun at once
-            else:
-                result = self._backend.range(command)
-            if long_answers.is_long(result):
-                return await self._long(result)
-            return self._responses.range(result, await self._load(result))
+            if not command.range_end:
+                return await self._answer_range(self._backend.range(command))
+            long = (command,) if self._backend.is_long(command) else ()
+            read = partial(self._list, command, call)
+            return await self._lists.serve(long, read, self._answer_range, call.deadline)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -131,19 +144,22 @@ class KvService:
 
     async def txn(self, request: pb.TxnRequest, call: Call) -> Reply:
         check_call(call, self._backend)
-        command = check_txn(request, self._limits.max_txn_ops)
-        read_only = is_read_only(request)
-        if not read_only:
-            await self._check_room(request)
+        operations = operations_about(request)
+        is_large = operations > FEW_OPERATIONS
         try:
-            if read_only:
-                result = await self._read(command, call, serializable=is_serializable(request))
-            else:
-                result = await self._write(command, call)
-            if long_answers.is_long(result):
-                return await self._long(result)
-            await answer_size.check(result, self._limits)  # of many short ones
-            return self._responses.txn(result, await self._load(result))
+            if is_read_only(request):
+                if is_large:
+                    await admission.wait(call.deadline)
+                command = check_txn(request, self._limits.max_txn_ops)
+                return await self._read(command, call, serializable=is_serializable(request))
+            if not is_large:
+                return await self._answer_txn(await self._write(request, call))
+            # Large ones wait here, unread, so that small writes pass them.
+            weight = min(operations, self._limits.txn_operations_under_way // _LARGEST_AT_ONCE)
+            size = 0 if self._large_writes.is_free else request.ByteSize()
+            async with self._large_writes.take(call.deadline, weight, size):
+                result = await self._write(request, call)
+            return await self._answer_txn(result)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -168,21 +184,50 @@ class KvService:
         if cost and not self._backend.has_room(cost):
             await self._quota.refuse(cost)
 
-    async def _read(self, command: Txn, call: Call, *, serializable: bool) -> TxnResult:
+    async def _list(self, command: Range, call: Call) -> RangeResult:
+        if self._backend.is_long(command):
+            result = await long_work.finish(self._backend.range_in_steps(command))
+        else:
+            result = self._backend.range(command)
+        self._access.check(command, call)  # it may not have begun at once
+        return result
+
+    async def _read(self, command: Txn, call: Call, *, serializable: bool) -> Reply:
         if not serializable:
             await self._backend.barrier()
         elif is_ahead(command.success + command.failure, self._backend):
             await catch_up(self._backend)
-        await admission.wait()
+        await admission.wait(call.deadline)
         await self._access.admit(command, call)
-        result = await long_work.finish(await self._backend.read_txn(command))
-        self._access.check(command, call)  # the read may have begun later
-        return result
 
-    async def _write(self, command: Txn, call: Call) -> TxnResult:
+        async def read() -> TxnResult:
+            result = await long_work.finish(await self._backend.read_txn(command))
+            self._access.check(command, call)  # the read may have begun later
+            return result
+
+        ranges = [
+            each if type(each) is Range else Range(each.key, each.range_end)
+            for each in ranges_of(command)
+        ]
+        return await self._lists.serve(ranges, read, self._answer_txn, call.deadline)
+
+    async def _write(self, request: pb.TxnRequest, call: Call) -> TxnResult:
+        command = check_txn(request, self._limits.max_txn_ops)
+        await self._check_room(request)
         result = await self._access.propose(command, call)
         assert isinstance(result, TxnResult)
         return result
+
+    async def _answer_range(self, result: RangeResult) -> Reply:
+        if long_answers.is_long(result):
+            return await self._long(result)
+        return self._responses.range(result, await self._load(result))
+
+    async def _answer_txn(self, result: TxnResult) -> Reply:
+        if long_answers.is_long(result):
+            return await self._long(result)
+        await answer_size.check(result, self._limits)  # of many short ones
+        return self._responses.txn(result, await self._load(result))
 
     async def _long(self, result: RangeResult | DeleteResult | TxnResult) -> Reply:
         await answer_size.check(result, self._limits)

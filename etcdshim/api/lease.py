@@ -89,7 +89,7 @@ class LeaseService:
         check_call(call, self._backend)
         await self._catch_up()
         if request.keys:
-            await admission.wait()
+            await admission.wait(call.deadline)
         shown = (request.ID,) if request.keys else ()
         await self._access.demand(call, lambda guard, who: guard.check_lease_keys(shown, who))
         response = pb.LeaseTimeToLiveResponse(header=self._headers.current(), ID=request.ID)
@@ -106,7 +106,7 @@ class LeaseService:
     async def leases(self, _request: pb.LeaseLeasesRequest, call: Call) -> pb.LeaseLeasesResponse:
         check_call(call, self._backend)
         await self._catch_up()
-        await admission.wait()
+        await admission.wait(call.deadline)
         leases = self._backend.leases
         await self._access.demand(call, lambda guard, who: guard.check_lease_keys(leases(), who))
         ids, response = leases(), pb.LeaseLeasesResponse(header=self._headers.current())

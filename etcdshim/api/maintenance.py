@@ -14,20 +14,23 @@ from etcdshim.backend import Backend
 from etcdshim.errors import Refusal, no_downgrade
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call
+from etcdshim.waiting import Places
 from racos.mvcc.auth.guard import Guard
 
 VERSION = "3.6.11"  # of etcd's API, which clients read to choose features
 STORAGE_VERSION = "3.6.0"
+_HASHES_AT_ONCE = 2
 _VERSION_FORMAT = re.compile(r"([0-9]{1,9})\.([0-9]{1,9})(?:\.[0-9]{1,9})?")
 
 
 class MaintenanceService:
-    __slots__ = ("_access", "_backend", "_headers")
+    __slots__ = ("_access", "_backend", "_hashing", "_headers")
 
     def __init__(self, backend: Backend, headers: Headers, access: Access) -> None:
         self._access = access
         self._backend = backend
         self._headers = headers
+        self._hashing = Places(_HASHES_AT_ONCE)
 
     async def status(self, _request: pb.StatusRequest, call: Call) -> pb.StatusResponse:
         check_call(call, self._backend)
@@ -93,7 +96,8 @@ class MaintenanceService:
         check_call(call, self._backend)
         await catch_up(self._backend)
         await self._access.demand(call, Guard.check_root)
-        work, revision = await fingerprint(self._backend, request.revision)
+        async with self._hashing.take(call.deadline):
+            work, revision = await fingerprint(self._backend, request.revision)
         response = pb.HashKVResponse(
             hash=work.value, compact_revision=work.compact_revision, hash_revision=work.revision
         )
@@ -106,8 +110,9 @@ class MaintenanceService:
         check_call(call, self._backend)
         await catch_up(self._backend)
         await self._access.demand(call, Guard.check_root)
-        rest = [*sorted(self._backend.leases()), *self._backend.alarms()]
-        work, revision = await fingerprint(self._backend, 0)
+        async with self._hashing.take(call.deadline):
+            rest = [*sorted(self._backend.leases()), *self._backend.alarms()]
+            work, revision = await fingerprint(self._backend, 0)
         response = pb.HashResponse(hash=crc32(repr(rest).encode(), work.value))
         self._headers.stamp(response.header, revision)
         return response

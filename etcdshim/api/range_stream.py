@@ -49,7 +49,7 @@ class RangeStreamService:
                 await self._backend.barrier()
             elif is_ahead([wanted], self._backend):
                 await catch_up(self._backend)
-            await admission.wait()
+            await admission.wait(stream.deadline)
             await self._access.admit(wanted, stream)
             by_key = wanted.sort_target == pb.RangeRequest.KEY
             await (self._send if by_key else self._send_sorted)(wanted, stream)

@@ -8,10 +8,11 @@ one line.
 from __future__ import annotations
 
 import asyncio
+import sys
 from typing import NamedTuple
 
 from etcdshim.accounts.access import Access
-from etcdshim.api import long_work
+from etcdshim.api import admission, long_work
 from etcdshim.api.checks import SizeCheck
 from etcdshim.api.lease import LeaseService
 from etcdshim.api.quota import PUT_BYTES, Quota
@@ -21,6 +22,7 @@ from etcdshim.errors import Refusal
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import Call
+from etcdshim.waiting import Bounds, Places
 from racos.mvcc.command import (
     Compare,
     CompareResult,
@@ -40,6 +42,8 @@ from racos.mvcc.command import (
 )
 
 LEASE_SECONDS = 60  # of those who name no lease; nobody keeps it alive but the client
+# In long lines. Who waits for that is not refused: he has his place, and would lose it.
+_SEARCHES_AT_ONCE = 4
 
 
 class Place(NamedTuple):
@@ -59,7 +63,16 @@ class Entry(NamedTuple):
 class Line:
     """Lets clients stand in line; those of one name share it."""
 
-    __slots__ = ("_access", "_backend", "_changes", "_leases", "_quota", "_size")
+    __slots__ = (
+        "_access",
+        "_backend",
+        "_changes",
+        "_last",
+        "_leases",
+        "_quota",
+        "_searches",
+        "_size",
+    )
 
     def __init__(
         self, backend: Backend, limits: Limits, leases: LeaseService, access: Access
@@ -67,8 +80,10 @@ class Line:
         self._access = access
         self._backend = backend
         self._changes = Changes(backend)
+        self._last: dict[bytes, Place] = {}  # by name: the newest of those who wait here
         self._leases = leases
         self._quota = Quota(backend)
+        self._searches = Places(_SEARCHES_AT_ONCE, Bounds(calls=sys.maxsize))
         self._size = SizeCheck(limits.max_request_bytes, backend.member_id)
 
     async def enter(self, name: bytes, lease: int, value: bytes, call: Call) -> Entry:
@@ -115,7 +130,13 @@ class Line:
     async def wait(self, name: bytes, place: Place) -> bool:
         """Wait until nobody is before this place, and leave it if the caller gives up; whether it
         is still there."""
+        last = self._last.get(name)
+        if last is None or last.created < place.created:
+            self._last[name] = place
         try:
+            # Any place before this one will do to wait for, and one that is known needs no search.
+            while last and last.created < place.created and self._both_stand(last, place):
+                await self._changes.next((last.key, None), (place.key, None))
             while self._stands(place):
                 before = await self.first(name, before=place.created)
                 if before is None:
@@ -123,12 +144,18 @@ class Line:
                     return self._stands(place)
                 # A long line is looked through in steps: either may have gone since.
                 other = Place(before.key, before.create_revision, before.lease)
-                if self._stands(place) and self._stands(other):
+                if self._both_stand(other, place):
                     await self._changes.next((before.key, None), (place.key, None))
         except BaseException:
             self._leave(place).add_done_callback(_forget)
             raise
+        finally:
+            if self._last.get(name) is place:
+                del self._last[name]
         return False
+
+    def _both_stand(self, one: Place, other: Place) -> bool:
+        return self._stands(one) and self._stands(other)
 
     def _stands(self, place: Place) -> bool:
         found = self._backend.range(Range(place.key, keys_only=True)).kvs
@@ -171,8 +198,10 @@ class Line:
             sort_target=SortTarget.CREATE,
             max_create_revision=before - 1 if before else 0,
         )
+        await admission.wait()
         if self._backend.is_long(request):
-            found = await long_work.finish(self._backend.range_in_steps(request))
+            async with self._searches.take(None):
+                found = await long_work.finish(self._backend.range_in_steps(request))
         else:
             found = self._backend.range(request)
         return found.kvs[0] if found.kvs else None

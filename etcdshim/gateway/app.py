@@ -12,7 +12,8 @@ from functools import cached_property
 from http import HTTPStatus
 from typing import Final
 
-from etcdshim.gateway.answer import Answer, convert
+from etcdshim.api import admission
+from etcdshim.gateway.answer import LONG_BYTES, Answer, convert
 from etcdshim.gateway.mapping import BadJson, read
 from etcdshim.gateway.methods import METHODS, Method
 from etcdshim.gateway.splitter import Splitter
@@ -39,6 +40,7 @@ _PREFIX: Final = "/v3/"
 _METADATA: Final = b"grpc-metadata-"  # begins headers that are for the service
 # JSON may take this many times the bytes of the message it stands for: base64 takes a third more.
 _JSON_RATIO: Final = 4
+_FEW_OBJECTS: Final = 32  # of a request that is read at once
 _NO_MORE: Final[Event] = {"type": "http.request", "body": b"", "more_body": False}
 
 
@@ -83,7 +85,7 @@ class Gateway:
                 await requests.begin()
                 source = requests.receive
             else:
-                message = await convert(read, await self._body(receive), method.request)
+                message = await _message(await self._body(receive), method)
                 route = self._grpc.routes.get(method.path)
                 if isinstance(route, Unary):
                     result = await serve(self._calls, method.path, route, headers, message, receive)
@@ -120,6 +122,13 @@ class Gateway:
             if not event.get("more_body", False):
                 return b"".join(parts)
         raise _Left
+
+
+async def _message(text: bytes, method: Method) -> bytes:
+    """A request, serialized. Raises BadJson."""
+    if len(text) < LONG_BYTES and text.count(b"{") > _FEW_OBJECTS:
+        await admission.wait()  # a few milliseconds, here
+    return await convert(read, text, method.request)
 
 
 def _alone(message: bytes, receive: Receive) -> Receive:
@@ -174,7 +183,7 @@ class _Requests:
                 raise _Left
             self._splitter.feed(event.get("body", b""))
             self._is_whole = not event.get("more_body", False)
-        message = await convert(read, text, self._method.request)
+        message = await _message(text, self._method)
         return {"type": "http.request", "body": frame(message), "more_body": True}
 
     def _end(self) -> Event:

@@ -5,6 +5,7 @@ Paths, answers and texts are etcd's, down to what Go's HTTP library says of an u
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -61,6 +62,8 @@ class HttpApp:
     def __init__(self, source: HealthSource) -> None:
         self._source = source
         self.health_checks: Counter[bool] = Counter()  # answered with well, and with unwell
+        self._rendered = b""  # the metrics
+        self._renderings = 0
         live = {"serializable_read": self._serializable_read}
         ready = {
             "data_corruption": self._data_corruption,
@@ -88,7 +91,7 @@ class HttpApp:
         checks = self._probes.get(probe, {})
         is_probe = path in ("/livez", "/readyz") or name in checks
         if path == "/metrics":
-            return _Answer(HTTPStatus.OK, self._source.metrics(), _METRICS)
+            return _Answer(HTTPStatus.OK, await self._metrics(), _METRICS)
         if path not in ("/health", "/version") and not is_probe:
             return _Answer(HTTPStatus.NOT_FOUND, b"404 page not found\n")
         if method != "GET":
@@ -100,6 +103,15 @@ class HttpApp:
         if path == "/version":
             return _Answer(HTTPStatus.OK, _dump(self._source.versions()), _JSON)
         return await _probe(name, checks, query)
+
+    async def _metrics(self) -> bytes:
+        """They take milliseconds: all who ask in one turn of the loop get the same."""
+        before = self._renderings
+        await asyncio.sleep(0)
+        if self._renderings == before:
+            self._rendered = self._source.metrics()
+            self._renderings += 1
+        return self._rendered
 
     async def _health(self, query: _Query) -> _Answer:
         excluded = query.get("exclude", [])

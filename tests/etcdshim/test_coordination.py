@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 from contextlib import asynccontextmanager
 
 import pytest
 
+from etcdshim.coordination.line import Place
 from etcdshim.pb import election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import Streaming
 from etcdshim.rpc.wire import GrpcError
 from racos.mvcc.command import DeleteRange, LeaseRevoke, Put
 from tests.etcdshim.fakes import PATIENCE_S, FakeStream, Server, make_server
+from tests.etcdshim.test_admission import PER_TURN, in_each_turn, slow_reads  # noqa: F401
 
 UNKNOWN = 2
 LEASES = (0x11, 0x22, 0x33)
@@ -274,3 +277,74 @@ async def test_nobody_listens_once_nobody_waits(server):
         one.cancel()
     await settle()
     assert not server.backend._listeners
+
+
+async def crowd(server, count):
+    """Who all ask for one lock at once; the first has it."""
+    calls = [asyncio.ensure_future(lock(server, b"l", 0)) for _ in range(count)]
+    await calls[0]
+    await settle()
+    return calls
+
+
+async def test_a_crowd_joins_a_line_without_looking_through_it(server, monkeypatch):
+    searches, read = [], type(server.backend).range
+    monkeypatch.setattr(
+        type(server.backend),
+        "range",
+        lambda backend, asked: searches.append(bool(asked.range_end)) or read(backend, asked),
+    )
+    calls = await crowd(server, 200)
+    assert sum(searches) == 2  # by who has it, and the first who waits
+    for place, call in enumerate(calls):
+        key = (await asyncio.wait_for(call, PATIENCE_S)).key
+        assert not any(later.done() for later in calls[place + 1 :])
+        await server.call("/v3lockpb.Lock/Unlock", lock_pb2.UnlockRequest(key=key))
+
+
+async def test_who_came_between_by_another_way_is_waited_for_as_well(server):
+    first, second = await crowd(server, 2)
+    await server.put(b"l/between")
+    third = asyncio.ensure_future(lock(server, b"l", 0x33))
+    await settle()
+    second.cancel()
+    await server.delete(first.result().key)
+    assert await settle(third) == [False]
+    await server.delete(b"l/between")
+    assert (await asyncio.wait_for(third, PATIENCE_S)).key == b"l/33"
+
+
+async def test_who_asks_again_does_not_wait_for_himself_or_for_later_ones(server):
+    for lease in LEASES[:2]:
+        calls = [asyncio.ensure_future(lock(server, b"l", lease)) for _ in range(2)]
+        await settle()
+    assert (await asyncio.wait_for(lock(server, b"l", 0x11), PATIENCE_S)).key == b"l/11"
+    await server.delete(b"l/11")
+    assert await settle(*calls) == [True, True]
+
+
+async def test_of_many_who_look_through_a_long_line_the_first_do_not_wait_for_the_last(server):
+    for number in range(2000):
+        await server.put(b"l/%04d" % number)
+    calls = [asyncio.ensure_future(election(server, "Leader", name=b"l")) for _ in range(40)]
+    answered = await in_each_turn(lambda: sum(call.done() for call in calls), 40)
+    assert any(answered[: len(answered) // 4])
+    assert {(await call).kv.key for call in calls} == {b"l/0000"}
+
+
+@pytest.mark.usefixtures("slow_reads")
+async def test_of_many_who_look_through_a_short_line_a_turn_has_a_few(server):
+    await lock(server, b"l", 0x11)
+    calls = [asyncio.ensure_future(election(server, "Leader", name=b"l")) for _ in range(40)]
+    assert max(await in_each_turn(lambda: sum(call.done() for call in calls), 40)) <= PER_TURN
+
+
+async def test_nothing_is_kept_of_lines_that_nobody_waits_in(server):
+    await lock(server, b"gone", 0x11)
+    waiting = asyncio.ensure_future(lock(server, b"gone", 0x22))
+    await settle()
+    waiting.cancel()
+    del waiting
+    await settle()
+    gc.collect()
+    assert not [each for each in gc.get_objects() if type(each) is Place and b"gone" in each.key]
