@@ -87,11 +87,15 @@ class Bounds(NamedTuple):
 
 
 class Places:
-    """Lets calls begin while those under way weigh less than `room` together."""
+    """Lets calls begin while those under way weigh less than `room` together. One that takes
+    longer than `counted_seconds` goes on, but weighs nothing any more."""
 
-    __slots__ = ("_bounds", "_held_seconds", "_line", "_room", "_waiting_bytes")
+    __slots__ = ("_bounds", "_counted_seconds", "_held_seconds", "_line", "_room", "_waiting_bytes")
 
-    def __init__(self, room: int, bounds: Bounds | None = None) -> None:
+    def __init__(
+        self, room: int, bounds: Bounds | None = None, counted_seconds: float = inf
+    ) -> None:
+        self._counted_seconds = counted_seconds
         self._room = room  # that is left
         self._bounds = bounds or Bounds()
         self._line = WaitingLine()
@@ -114,7 +118,15 @@ class Places:
             self._room -= weight
         else:
             await self._wait(loop, Waiter(loop, deadline, weight), size_bytes)
-        begun = loop.time()
+        begun, timer = loop.time(), None
+
+        def leave() -> None:
+            nonlocal weight
+            left, weight = weight, 0
+            self._leave(loop, left)
+
+        if self._counted_seconds < inf:
+            timer = loop.call_later(self._counted_seconds, leave)
         try:
             yield
         except BaseException:  # it might have taken longer
@@ -123,7 +135,9 @@ class Places:
         else:
             self._held_seconds = loop.time() - begun
         finally:
-            self._leave(loop, weight)
+            if timer is not None:
+                timer.cancel()
+            leave()
 
     async def _wait(self, loop: asyncio.AbstractEventLoop, own: Waiter, size_bytes: int) -> None:
         calls, bytes_max, seconds = self._bounds

@@ -33,6 +33,7 @@ from etcdshim.rpc.call import Reply
 from etcdshim.waiting import Bounds, Places
 from racos.mvcc.auth.errors import UserEmpty
 from racos.mvcc.command import (
+    CodedValue,
     Compact,
     DeleteResult,
     PutResult,
@@ -58,6 +59,7 @@ class KvService:
     __slots__ = (
         "_access",
         "_backend",
+        "_fetches",
         "_gate",
         "_headers",
         "_large_writes",
@@ -77,6 +79,7 @@ class KvService:
         self._limits = limits
         self._headers = headers
         self._responses = convert.Responses(headers)
+        self._fetches = values.Fetches(backend)
         self._lists = LongLists(backend)
         self._large_writes = Places(
             limits.txn_operations_under_way,
@@ -99,7 +102,7 @@ class KvService:
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
             if not command.range_end:
-                return await self._answer_range(self._backend.range(command))
+                return await self._get(command, call)
             long = (command,) if self._backend.is_long(command) else ()
             read = partial(self._list, command, call)
             return await self._lists.serve(long, read, self._answer_range, call.deadline)
@@ -183,6 +186,12 @@ class KvService:
         cost = quota.txn_cost(request)
         if cost and not self._backend.has_room(cost):
             await self._quota.refuse(cost)
+
+    async def _get(self, command: Range, call: Call) -> pb.RangeResponse:
+        result, loaded = self._backend.range(command), values.NOTHING
+        if result.kvs and isinstance(value := result.kvs[0].value, CodedValue):
+            loaded = {value: await self._fetches.load(value, call.deadline)}
+        return self._responses.range(result, loaded)
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
         if self._backend.is_long(command):

@@ -80,6 +80,7 @@ class PlainCalls:
     __slots__ = (
         "_access",
         "_backend",
+        "_fetches",
         "_gate",
         "_headers",
         "_may_write_by_txn",
@@ -91,6 +92,7 @@ class PlainCalls:
         self._access = access
         self._gate = access.gate
         self._backend = backend
+        self._fetches = values.Fetches(backend)
         self._headers = headers
         self._responses = convert.Responses(headers)
         self._may_write_by_txn = limits.max_txn_ops > 0
@@ -288,16 +290,16 @@ class PlainCalls:
         if isinstance(value, CodedValue):
             found = self._backend.cached(value)
             if found is None:
-                return self._load(result, value)
+                return self._load(result, value, call)
             value = found
         return _found(self._headers.encoded(result.revision), result.kvs[0], value)
 
-    async def _load(self, result: RangeResult, value: CodedValue) -> Answer:
+    async def _load(self, result: RangeResult, value: CodedValue, call: Call) -> Answer:
         try:
-            loaded: Mapping[CodedValue, bytes] = await values.load(self._backend, (value,))
+            loaded = await self._fetches.load(value, call.deadline)
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return _found(self._headers.encoded(result.revision), result.kvs[0], loaded[value])
+        return _found(self._headers.encoded(result.revision), result.kvs[0], loaded)
 
 
 def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:

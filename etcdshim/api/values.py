@@ -7,9 +7,11 @@ from types import MappingProxyType
 
 from etcdshim.api.convert import Loaded, coded_values
 from etcdshim.backend import Backend
+from etcdshim.waiting import Bounds, Places
 from racos.mvcc.command import CodedValue, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
+FETCHED_BYTES = 32 << 20  # for gets, at a time
 
 
 async def load(backend: Backend, wanted: Iterable[CodedValue]) -> Mapping[CodedValue, bytes]:
@@ -34,3 +36,22 @@ async def load_all(backend: Backend, result: Result) -> Loaded:
     """As `load`, of all that an answer with this result needs."""
     wanted = coded_values(result)
     return await load(backend, wanted) if wanted else NOTHING
+
+
+class Fetches:
+    """For gets. What a member has asked of others cannot be taken back, so it asks for little at a
+    time: else their answers would queue up until each comes too late."""
+
+    __slots__ = ("_backend", "_places")
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        # A value that nobody can give holds up those of others for a second at most.
+        self._places = Places(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
+
+    async def load(self, value: CodedValue, deadline: float | None) -> bytes:
+        """Raises what `Backend.load` raises, and GrpcError."""
+        if (found := self._backend.cached(value)) is not None:
+            return found
+        async with self._places.take(deadline, value.length):
+            return (await self._backend.load((value,)))[0]

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from etcdshim.api import values
 from etcdshim.api.checks import operations_about
 from etcdshim.api.long_lists import AT_ONCE
 from etcdshim.api.services import Services
@@ -14,12 +15,15 @@ from etcdshim.memory_backend import MemoryBackend
 from etcdshim.monitoring.http import HttpApp
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, GrpcError
-from racos.mvcc.command import Put, Txn
+from etcdshim.rpc.local import serve
+from etcdshim.rpc.unary import UnaryCalls
+from racos.mvcc.command import Put, Range, Txn
 from tests.etcdshim.fakes import FakeCall, Server
 from tests.etcdshim.test_admission import PER_TURN, in_each_turn, slow_reads  # noqa: F401
 from tests.etcdshim.test_auth import PASSWORD, Guarded
 from tests.etcdshim.test_http import Member
 from tests.etcdshim.test_range_stream import ALL
+from tests.etcdshim.test_waiting import time  # noqa: F401
 
 MANY = 40
 LIST = pb.RangeRequest(**ALL)
@@ -57,7 +61,7 @@ def served(**limits):
 
 
 async def fill(server, keys, size=1):
-    puts = tuple(Put(b"k%05d" % number, bytes(size)) for number in range(keys))
+    puts = tuple(Put(b"k%05d" % number, bytes([number % 256]) * size) for number in range(keys))
     await server.backend.propose(Txn((), puts, ()))
     return server
 
@@ -140,6 +144,37 @@ async def test_of_short_lists_of_large_values_a_few_are_fetched_at_a_time(keys):
     answers = [pb.RangeResponse.FromString((await call).SerializeToString()) for call in calls]
     # Who has waited reads again: what he saw before may be compacted.
     assert [len(each.kvs[0].value) for each in answers] == [300_000] * AT_ONCE + [3] * 6
+
+
+def get(server, number, seconds, **fields):
+    """As it comes over the wire."""
+    path, request = "/etcdserverpb.KV/Range", pb.RangeRequest(key=b"k%05d" % number, **fields)
+    headers, message = [(b"grpc-timeout", b"%dS" % seconds)], request.SerializeToString()
+    call = serve(server.calls, path, server.routes[path], headers, message, asyncio.Event().wait)
+    return asyncio.ensure_future(call)
+
+
+@pytest.mark.parametrize("fields", [{}, {"revision": 2}], ids=["plain", "at a revision"])
+async def test_for_gets_little_is_fetched_at_a_time_but_what_hangs_stops_nobody(
+    fields,
+    time,  # noqa: F811
+    monkeypatch,
+):
+    monkeypatch.setattr(values, "FETCHED_BYTES", 4 * 2000)
+    server = await fill(served(), 10, 2000)
+    server.routes = server.services.routes()
+    server.calls = UnaryCalls(GrpcApp(server.routes, None))
+    server.backend.open.clear()
+    calls = [get(server, number, 2 if number < 8 else 60, **fields) for number in range(10)]
+    await turns()
+    assert len(server.backend.held) == 4
+    await time.go(1.75)
+    await turns()
+    stored = server.backend.range(Range(b"k", b"l")).kvs
+    fetched = [[kv.value for kv in stored].index(value) for [value] in server.backend.held]
+    assert fetched == [0, 1, 2, 3, 8, 9, 7, 6]
+    server.backend.open.set()
+    assert {len(pb.RangeResponse.FromString(await call).kvs[0].value) for call in calls} == {2000}
 
 
 async def test_who_loses_a_permission_while_his_list_waits_does_not_get_it():

@@ -134,3 +134,16 @@ async def test_whenever_calls_end_their_places_are_given_to_others(time, seed):
     await time.go()
     assert begun == [0, 1]
     await finished(time, calls)
+
+
+async def test_who_takes_too_long_to_count_gives_his_room_back_once(time):
+    places, begun = Places(1, counted_seconds=1), []
+    calls = [call(places, begun, name, seconds=1.5) for name in range(2)]
+    await time.go()
+    await time.go(1)
+    assert begun == [0, 1]
+    await finished(time, calls)
+    calls = [call(places, begun, name) for name in (2, 3)]
+    await time.go()
+    assert begun == [0, 1, 2]
+    await finished(time, calls)
