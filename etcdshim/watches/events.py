@@ -105,13 +105,14 @@ class Answer:
         *,
         prev_kv: bool,
         fragment_bytes: int,  # 0: never split
+        size: int = 0,  # of the events, if that is known
     ) -> None:
         self._header = header
         self._watch_id = watch_id
         self._events = events
         self._prev_kv = prev_kv
         self._fragment_bytes = fragment_bytes
-        self.size = sum(event.size for event in events)
+        self.size = size or sum(event.size for event in events)
 
     def encode_if_short(self, backend: Backend) -> Answer | bytes:
         """The one message to send; itself if there are more, or if that would take long."""

@@ -1,9 +1,11 @@
-"""Reads history, a bounded piece at a time, for the watchers of a stream that are behind."""
+"""Reads history, a bounded piece at a time, for watchers that are behind."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from math import inf
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple
 
 from etcdshim.backend import Backend
@@ -11,27 +13,22 @@ from etcdshim.limits import Limits
 from etcdshim.watches.events import SharedEvent
 from etcdshim.watches.hub import Watcher
 from etcdshim.watches.index import WatcherIndex
-from etcdshim.watches.recent import RecentEvents
 from racos.mvcc.bounds import Bounds, bounds_of
-from racos.mvcc.steps import Steps
+from racos.mvcc.command import Event
+from racos.mvcc.steps import Steps, finish
 
 _EVENTS_PER_STEP = 128  # a few milliseconds, if they are not in memory
+# A piece of history with few events goes on so many times as far: an answer costs more than they.
+_SPARSE = 16
+_STREAMS_COUNTED = 8  # a piece for many streams has the bytes of so many at most
 
 
 class Piece(NamedTuple):
     """The events of each watcher up to and including revision `reached`."""
 
-    events: dict[Watcher, list[SharedEvent]]
+    events: dict[Watcher, list[SharedEvent]]  # watchers may share a list
     reached: int
-
-
-class _Wanted(NamedTuple):
-    """Revisions to read; fewer, once they have come to so much."""
-
-    first: int
-    last: int
-    bytes_max: int
-    events_max: float = inf
+    sizes: Mapping[Watcher, int] = MappingProxyType({})  # of these events together
 
 
 class Sweep:
@@ -67,77 +64,107 @@ class Sweep:
         self._left = range(revision + 1, self._left.stop)
 
 
-def read_history(
-    backend: Backend,
-    watchers: Sequence[Watcher],
-    target: int,
-    limits: Limits,
-    recent: RecentEvents | None = None,
+class _Alike:
+    """Watchers of the same keys with the same filters, and their events."""
+
+    __slots__ = ("ends", "events", "first", "wants", "watchers", "weight")
+
+    def __init__(self, watchers: Sequence[Watcher]) -> None:
+        self.watchers = watchers
+        self.wants = watchers[0].wants
+        self.first = min([watcher.position for watcher in watchers])
+        # So many times one stream may be sent each event.
+        self.weight = (
+            max(Counter([each.session for each in watchers]).values()) if watchers[1:] else 1
+        )
+        self.events: list[SharedEvent] = []
+        self.ends = [0]  # their sizes added up: before the first, and behind each
+
+
+class _Found:
+    """The events so far. Each costs the same, however many alike watchers there are."""
+
+    __slots__ = ("_groups", "_index", "_limits", "_room", "has_many", "is_full", "keys")
+
+    def __init__(self, watchers: Sequence[Watcher], limits: Limits) -> None:
+        kinds: dict[object, list[Watcher]] = {}
+        for watcher in watchers:
+            kinds.setdefault((watcher.span, watcher.no_put, watcher.no_delete), []).append(watcher)
+        self._groups = list(map(_Alike, kinds.values()))
+        self._index: WatcherIndex[_Alike] = WatcherIndex()
+        spans = [group.watchers[0].span for group in self._groups]
+        for span, group in zip(spans, self._groups, strict=True):
+            self._index.add(span, group)
+        # Nobody else's events are made: that costs far more than to pass them.
+        self.keys: Bounds = bounds_of(
+            (key, key + b"\0" if end is None else end) for key, end in spans
+        )
+        self._limits = limits
+        streams = min(len({watcher.session for watcher in watchers}), _STREAMS_COUNTED)
+        self._room = streams * limits.watch_catch_up_bytes
+        self.is_full = False  # by its bytes
+        self.has_many = False  # events for some watcher
+
+    def add(self, revision: int, event: Event) -> None:
+        shared, limits = SharedEvent(event), self._limits
+        for group in self._index.matching(event.kv.key):
+            if revision >= group.first and group.wants(event):
+                group.events.append(shared)
+                group.ends.append(group.ends[-1] + shared.size)
+                self._room -= group.weight * shared.size
+                if self._room <= 0 or group.weight * group.ends[-1] >= limits.watch_catch_up_bytes:
+                    self.is_full = True
+                if len(group.events) >= limits.watch_catch_up_revisions:
+                    self.has_many = True
+
+    def piece(self, reached: int) -> Piece:
+        found: dict[Watcher, list[SharedEvent]] = {}
+        sizes: dict[Watcher, int] = {}
+        for group in self._groups:
+            events, ends = group.events, group.ends
+            for watcher in group.watchers if events else ():
+                start = bisect_left(events, watcher.position, key=_revision_of)
+                if start < len(events):
+                    found[watcher] = events[start:] if start else events
+                    sizes[watcher] = ends[-1] - ends[start]
+        return Piece(found, reached, sizes)
+
+
+def _revision_of(shared: SharedEvent) -> int:
+    return shared.event.kv.mod_revision
+
+
+def read_in_steps(
+    backend: Backend, watchers: Sequence[Watcher], newest: Callable[[], int], limits: Limits
 ) -> Steps[Piece]:
     """One pass over the history from the least position on, for all `watchers` together.
 
-    Ends at `target`, or earlier: after watch_catch_up_revisions, or once the events found come to
-    watch_catch_up_bytes. A revision is never split. No position may be compacted. A watcher that
-    is read for alone shares its events with those of other streams, by `recent`.
+    Ends at the revision that is the `newest` by then, or earlier: once a watcher has the events of
+    watch_catch_up_revisions, or watch_catch_up_bytes. A revision is never split. No position may be
+    compacted.
     """
-    first = min(watcher.position for watcher in watchers)
-    last = min(first + limits.watch_catch_up_revisions - 1, target)
-    reached = [watcher for watcher in watchers if watcher.position <= last]
-    wanted = _Wanted(first, last, limits.watch_catch_up_bytes)
-    if recent is not None and len(reached) == 1 and not reached[0].is_filtered:
-        return (yield from _read_shared(backend, reached[0], wanted, recent))
-    return (yield from _read(backend, reached, _keys_of(reached or watchers), wanted))
-
-
-def _read_shared(
-    backend: Backend, watcher: Watcher, wanted: _Wanted, recent: RecentEvents
-) -> Steps[Piece]:
-    """What is not known is read one step at a time: meanwhile others may read on."""
-    first, last, room, _ = wanted
-    events: list[SharedEvent] = []
-    while True:
-        known = recent.since(watcher.span, first, last, room, backend.compact_revision)
-        events += known.events
-        first, room = known.reached + 1, room - known.size
-        if first <= last and room > 0:
-            epoch, rest = recent.epoch, _Wanted(first, last, room, _EVENTS_PER_STEP)
-            piece = yield from _read(backend, (watcher,), _keys_of((watcher,)), rest)
-            more = piece.events.get(watcher, [])
-            recent.add(watcher.span, first, piece.reached, more, epoch)
-            events += more
-            first, room = piece.reached + 1, room - sum([each.size for each in more])
-        if first > last or room <= 0:
-            return Piece({watcher: events} if events else {}, first - 1)
-        yield
-
-
-def _read(
-    backend: Backend, watchers: Sequence[Watcher], keys: Bounds, wanted: _Wanted
-) -> Steps[Piece]:
-    index: WatcherIndex[Watcher] = WatcherIndex()
-    for watcher in watchers:
-        index.add(watcher.span, watcher)
-    found: dict[Watcher, list[SharedEvent]] = {}
-    size = seen = 0
-    for revision, events in backend.history(wanted.first, wanted.last, keys):
-        if not events:
-            yield
-        for event in events:
-            if seen and not seen % _EVENTS_PER_STEP:
+    first = min([watcher.position for watcher in watchers])
+    answer_end = first + limits.watch_catch_up_revisions - 1
+    end = first + _SPARSE * limits.watch_catch_up_revisions - 1
+    found = _Found([watcher for watcher in watchers if watcher.position <= end], limits)
+    seen = 0
+    while first <= (last := min(end, newest())):
+        for revision, events in backend.history(first, last, found.keys):
+            if not events:
                 yield
-            seen += 1
-            shared: SharedEvent | None = None
-            for watcher in index.matching(event.kv.key):
-                if revision >= watcher.position and watcher.wants(event):
-                    shared = shared or SharedEvent(event)
-                    found.setdefault(watcher, []).append(shared)
-                    size += shared.size
-        if size >= wanted.bytes_max or seen >= wanted.events_max:
-            return Piece(found, revision)
-    return Piece(found, wanted.last)
+            for event in events:
+                if seen and not seen % _EVENTS_PER_STEP:
+                    yield
+                seen += 1
+                found.add(revision, event)
+            if found.is_full or (found.has_many and revision >= answer_end):
+                return found.piece(revision)
+        first = last + 1
+    return found.piece(last)
 
 
-def _keys_of(watchers: Sequence[Watcher]) -> Bounds:
-    """Nobody else's events are made: that costs far more than to pass them."""
-    spans = (watcher.span for watcher in watchers)
-    return bounds_of((start, start + b"\0" if end is None else end) for start, end in spans)
+def read_history(
+    backend: Backend, watchers: Sequence[Watcher], target: int, limits: Limits
+) -> Piece:
+    """For programs that use this module: up to `target` at most, and at once."""
+    return finish(read_in_steps(backend, watchers, lambda: target, limits))

@@ -2,8 +2,8 @@
 
 Theory of operation. A watcher is in one of two places. *Synced*: it has been given every event up
 to `Hub.dispatched`, sits in the hub's index, and new events are put into its stream's outbox as
-they are applied. *Behind*: its stream knows the next revision it needs, and reads the history when
-it has room (`history`). A watcher starts behind when it asks for old revisions, and falls
+they are applied. *Behind*: its stream knows the next revision it needs, and has the history read
+when it has room (`reader`). A watcher starts behind when it asks for old revisions, and falls
 behind when its stream's outbox is full: then the stream keeps a position instead of events, so a
 slow reader costs no memory.
 
@@ -32,7 +32,6 @@ from etcdshim.rpc.asgi import GrpcError
 from etcdshim.rpc.internal_errors import report
 from etcdshim.watches.events import Answer, SharedEvent, header_field, watch_id_field
 from etcdshim.watches.index import Span, WatcherIndex
-from etcdshim.watches.recent import RecentEvents
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
 from racos.mvcc.history import FEW_EVENTS
@@ -116,13 +115,14 @@ class Watcher:
     def wants(self, event: Event) -> bool:
         return not (self.no_delete if event.is_delete else self.no_put)
 
-    def answer(self, header: bytes, events: Sequence[SharedEvent]) -> Answer:
+    def answer(self, header: bytes, events: Sequence[SharedEvent], size: int = 0) -> Answer:
         return Answer(
             header,
             self.id_field,
             events,
             prev_kv=self.prev_kv,
             fragment_bytes=self.fragment_bytes,
+            size=size,
         )
 
 
@@ -152,7 +152,6 @@ class Hub:
         "_unsubscribe",
         "_work",
         "dispatched",
-        "recent",
     )
 
     def __init__(self, backend: Backend, headers: Headers) -> None:
@@ -161,7 +160,6 @@ class Hub:
         self._index: WatcherIndex[Watcher] = WatcherIndex()
         self._sessions: dict[Session, None] = {}
         self._stopped = False
-        self.recent = RecentEvents()  # for the streams
         self.dispatched = backend.revision  # newest revision handed to the synced watchers
         self._target = self.dispatched  # newest one that we were told of
         # Revisions that are still to be dispatched: few, unless one before them takes long.
@@ -267,7 +265,6 @@ class Hub:
         self._steps = None
         self._pending.clear()
         self._backlog = 0
-        self.recent.forget()
         self.dispatched = self._target = revision
 
     def _lose_synced(self, last: int) -> None:

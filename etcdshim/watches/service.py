@@ -9,11 +9,12 @@ from etcdshim.backend import Backend
 from etcdshim.limits import Limits
 from etcdshim.rpc.asgi import Stream
 from etcdshim.watches.hub import Hub, Watchers
+from etcdshim.watches.reader import Reader
 from etcdshim.watches.session import WatchSession
 
 
 class WatchService:
-    __slots__ = ("_access", "_backend", "_headers", "_hub", "_limits")
+    __slots__ = ("_access", "_backend", "_headers", "_hub", "_limits", "_reader")
 
     def __init__(self, backend: Backend, limits: Limits, headers: Headers, access: Access) -> None:
         self._access = access
@@ -21,6 +22,7 @@ class WatchService:
         self._limits = limits
         self._headers = headers
         self._hub = Hub(backend, headers)
+        self._reader = Reader(backend, self._hub, limits)
 
     async def watch(self, stream: Stream) -> None:
         """See WatchSession.run."""
@@ -28,7 +30,13 @@ class WatchService:
         if not self._hub.is_listening:  # or a watch from now on would be told of the past
             await catch_up(self._backend)
         session = WatchSession(
-            stream, self._backend, self._hub, self._limits, self._headers, self._access
+            stream,
+            self._backend,
+            self._hub,
+            self._limits,
+            self._headers,
+            self._access,
+            self._reader,
         )
         await session.run()
 

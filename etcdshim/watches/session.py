@@ -16,7 +16,6 @@ from typing import TypeAlias
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission
 from etcdshim.api.header import Headers
-from etcdshim.api.long_work import finish
 from etcdshim.backend import Backend
 from etcdshim.errors import (
     WATCH_DUPLICATE_ID,
@@ -31,8 +30,9 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.rpc.duplex import Duplex
 from etcdshim.watches.events import Answer, watch_id_field
-from etcdshim.watches.history import Sweep, read_history
+from etcdshim.watches.history import Piece, Sweep
 from etcdshim.watches.hub import Hub, Watcher, Watchers
+from etcdshim.watches.reader import Reader
 from racos.errors import NotForLearner, RequestTimedOut, Unavailable
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
@@ -63,7 +63,9 @@ class WatchSession:
         limits: Limits,
         headers: Headers,
         access: Access,
+        reader: Reader,
     ) -> None:
+        self._reader = reader
         self._access = access
         self._stream = stream
         self._backend = backend
@@ -287,8 +289,9 @@ class WatchSession:
             if self._outbox:
                 await self._send(*self._outbox[0])
             elif self._behind:
-                await admission.wait()  # history may be long
                 await self._catch_up()
+                if self._outbox:
+                    await admission.wait()  # many streams may have been given much at once
             else:
                 await self._duplex.rest()
 
@@ -313,11 +316,9 @@ class WatchSession:
         self._drop_compacted()
         if not self._behind:
             return
-        target = self._hub.dispatched
-        watchers = self._sweep.choose(self._behind, target)
+        watchers = self._sweep.choose(self._behind, self._hub.dispatched)
         try:
-            steps = read_history(self._backend, watchers, target, self._limits, self._hub.recent)
-            piece = await finish(steps)
+            await self._reader.read(watchers, partial(self._take, watchers))
         except Compacted:
             return  # meanwhile: next time they are told
         except BackendFailure as failure:
@@ -325,8 +326,9 @@ class WatchSession:
                 raise translate(failure) from failure
             await self._wait_for_state()
             await self._catch_up(may_wait=False)
-            return
-        # From here on nothing awaits: see `hub`.
+
+    def _take(self, watchers: list[Watcher], piece: Piece) -> None:
+        """Without a pause (see `hub`), and beside other streams: the answers are made later."""
         self._sweep.passed(piece.reached)
         # Not the newest revision: some clients resume behind the header's, not the last event's.
         header = self._hub.header_at(piece.reached)
@@ -334,8 +336,8 @@ class WatchSession:
             if watcher not in self._behind:
                 continue  # it was cancelled
             if watcher in piece.events:
-                answer = watcher.answer(header, piece.events[watcher])
-                self.put_answer(watcher, answer.encode_if_short(self._backend))
+                answer = watcher.answer(header, piece.events[watcher], piece.sizes[watcher])
+                self.put_answer(watcher, answer)
             watcher.position = max(watcher.position, piece.reached + 1)
             if watcher.position > self._hub.dispatched:
                 del self._behind[watcher]

@@ -1,14 +1,21 @@
 """Many watchers and many writes at once: they share the work, and others go on meanwhile."""
 
 import asyncio
+import gc
 import random
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
+from etcdshim.api.header import Headers
+from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.watches import recent
+from etcdshim.watches.events import SharedEvent
+from etcdshim.watches.hub import Hub, Watcher
+from etcdshim.watches.reader import Reader
+from racos.errors import Corrupt
+from racos.mvcc.bounds import is_within
 from racos.mvcc.command import DeleteRange, Put, Txn
 from tests.etcdshim.fakes import make_server, summary, told_at_once
 from tests.etcdshim.test_watch import limited
@@ -177,106 +184,210 @@ async def test_a_crowd_that_is_behind_has_its_events_made_once_and_catches_up(ma
     assert len(made) < 2 * 1100
 
 
+@asynccontextmanager
+async def coming(server, streams):
+    """Each of them asks for its watchers in the same turn."""
+    async with AsyncExitStack() as stack:
+        clients = [await stack.enter_async_context(server.watch()) for _ in streams]
+        for client, requests in zip(clients, streams, strict=True):
+            for request in requests:
+                client.ask(pb.WatchRequest(create_request=request))
+        yield clients
+
+
+async def caught_up(server):
+    await asyncio.sleep(0)
+    await asyncio.sleep(0)
+    for _ in range(5000):
+        await asyncio.sleep(0)
+        if not server.services.watchers().behind:
+            return
+    raise AssertionError("some stay behind")
+
+
+async def events_of(client, watch_id=0):
+    answers = await client.settle()
+    return [event for each in answers if each.watch_id == watch_id for event in each.events]
+
+
+SHAPES = {
+    "several watchers": lambda _: [ALL, {"key": b"k1"}, {"key": b"k", "range_end": b"k5"}],
+    "a filter": lambda _: [{**ALL, "filters": ["NODELETE"]}],
+    "each its own range": lambda place: [{"key": b"a", "range_end": b"z%d" % place}],
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
+async def test_so_does_a_crowd_of_other_streams(shape, made):
+    server = make_server()
+    write(server, puts(900))
+    streams = [[{**each, "start_revision": 2} for each in shape(place)] for place in range(40)]
+    async with coming(server, streams) as clients:
+        for _ in range(100):
+            await asyncio.sleep(0)
+            write(server, puts(2))
+        assert not server.services.watchers().behind
+        events = await events_of(clients[-1])
+    assert [event.kv.mod_revision for event in events] == list(range(2, 1102))
+    assert len(made) < 3 * 1100
+
+
 @pytest.mark.parametrize("seed", range(5))
-async def test_what_others_have_read_is_what_one_reads_alone(seed, monkeypatch):
-    monkeypatch.setattr(recent, "SPAN_BYTES_MAX", 4000)
-    rng, shared, alone = random.Random(seed), *[limited(watch_catch_up_bytes=3000) for _ in "ab"]
+async def test_what_is_read_for_many_is_what_each_reads_alone(seed):
+    rng, server = (
+        random.Random(seed),
+        limited(watch_catch_up_bytes=3000, watch_catch_up_revisions=30),
+    )
     for _ in range(40):
         keys = rng.sample([b"a", b"b", b"c", b"~"], rng.randint(1, 3))
-        commands = [Txn((), tuple(Put(key, bytes(rng.randrange(200))) for key in keys))] * 2
-        for server in (shared, alone):
-            write(server, commands)
-    async with shared.watch() as keeping:
-        await keeping.create(key=b"other")
-        for _ in range(40):
-            start = rng.randint(2, 81)
-            asked = {"range_end": rng.choice((b"b", b"z")), "prev_kv": rng.random() < 0.5}
-            assert await replay(shared, start, **asked) == await replay(alone, start, **asked)
+        several = Txn((), tuple(Put(key, bytes(rng.randrange(200))) for key in keys))
+        write(server, [several, rng.choice((several, DeleteRange(keys[0])))])
+    asked = [
+        {
+            "key": b"a",
+            "range_end": rng.choice((b"b", b"z")),
+            "start_revision": rng.randint(2, 81),
+            "prev_kv": rng.random() < 0.5,
+            "filters": rng.choice(([], [], ["NOPUT"], ["NODELETE"])),
+        }
+        for _ in range(30)
+    ]
+    async with coming(server, [[each] for each in asked]) as clients:
+        await caught_up(server)
+        together = [await events_of(client) for client in clients]
+    for request, events in zip(asked, together, strict=True):
+        async with coming(server, [[request]]) as (client,):
+            await caught_up(server)
+            assert await events_of(client) == events
 
 
-async def compact(server):
-    await server.compact(2)
+async def test_who_is_read_for_with_others_gets_no_larger_answers_and_no_empty_turn():
+    server = limited(watch_catch_up_bytes=3000)
+    write(server, puts(40, 1000))
+    streams = [[{**ALL, "start_revision": start}] for start in (2, 2, 2, 38)]
+    async with coming(server, streams) as clients:
+        await caught_up(server)
+        first, last = [revisions(await clients[place].settle())[1:] for place in (0, -1)]
+    assert max(map(len, first + last)) == 3
+    assert [each for some in last for each in some] == [38, 39, 40, 41]
 
 
-async def hide_the_state(server):
-    server.backend._listeners[0](0, 0)  # as a node does that has found its state wrong
-    write(server, [])
+async def test_a_stream_gets_one_piece_at_a_time_however_many_watchers_it_has():
+    server = limited(watch_catch_up_bytes=3000)
+    write(server, puts(9, 1000))
+    for requests in ([ALL] * 3, [{"key": b"a", "range_end": b"z%d" % end} for end in range(3)]):
+        async with coming(server, [[{**each, "start_revision": 2} for each in requests]]) as (one,):
+            await caught_up(server)
+            assert max(map(len, revisions(await one.settle()))) == 1
 
 
-async def wait(_server):
-    await asyncio.sleep(0.3)
+async def test_a_piece_for_many_streams_of_other_keys_has_the_bytes_of_eight():
+    server = limited(watch_catch_up_bytes=10_000)
+    write(server, puts(100, 934))  # with their keys they count as 1,000 bytes, or one more
+    streams = [[{"key": b"k%d" % number, "start_revision": 2}] for number in range(100)]
+    async with coming(server, streams) as clients:
+        assert (await clients[0].settle())[-1].header.revision == 1 + 80
 
 
-@pytest.mark.parametrize("between", [None, compact, hide_the_state, wait])
-async def test_events_are_not_kept_for_long_nor_beyond_their_state(between, made, monkeypatch):
-    monkeypatch.setattr(recent, "KEPT_SECONDS", 0.2 if between is wait else 60)
+async def test_who_begins_behind_a_piece_gets_one_of_his_own():
+    backend, limits, pieces = MemoryBackend(), Limits(watch_catch_up_bytes=1000), []
+    for put in puts(9, 1000):
+        backend.propose(put)
+    reader = Reader(backend, Hub(backend, Headers(backend)), limits)
+    asked = [pb.WatchCreateRequest(**ALL, start_revision=start) for start in (2, 8)]
+    await asyncio.gather(
+        *[reader.read([Watcher(None, 0, each, limits)], pieces.append) for each in asked]
+    )
+    assert [piece.reached for piece in pieces] == [2, 8]
+
+
+async def test_what_is_written_while_a_piece_is_read_is_in_it():
     server = make_server()
-    write(server, puts(20))
-    async with server.watch() as keeping:
-        await keeping.create(key=b"other")
-        first = await replay(server, 5)
-        if between:
-            await between(server)
-        made.clear()
-        assert await replay(server, 5) == first
-    assert bool(made) == bool(between)
+    write(server, puts(600))
+    async with crowd(server, 1, start_revision=2) as (client,):
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
+        write(server, puts(1))
+        assert [len(each.events) for each in await client.settle()] == [601]
 
 
-async def test_two_that_read_the_same_at_once_leave_it_once():
+async def test_a_piece_counts_towards_what_a_stream_may_hold():
+    server = limited(watch_outbox_bytes=2000)
+    write(server, puts(3, 1000))
+    async with crowd(server, 1, start_revision=2) as (client,):
+        client.stream.reading.clear()
+        await client.settle()
+        assert not server.services.watchers().behind
+        write(server, puts(1))
+        assert server.services.watchers().behind
+
+
+async def test_an_answer_has_so_many_revisions_however_many_events_these_have():
+    server = limited(watch_catch_up_revisions=3)
+    write(server, [Txn((), tuple(puts(2)))] * 4)
+    assert revisions(await replay(server, 2)) == [[2, 2, 3, 3, 4, 4], [5, 5]]
+
+
+async def test_few_events_of_a_long_history_come_in_one_answer():
+    server = limited(watch_catch_up_revisions=10)
+    write(server, [Put(b"a"), *[Put(b"~")] * 19] * 8)
+    assert revisions(await replay(server, 2)) == [list(range(2, 162, 20))]
+
+
+@pytest.mark.parametrize(("streams", "watchers", "passes"), [(600, 1, 3), (6, 1024, 3)])
+async def test_a_pass_is_for_so_many_as_it_can_serve_without_a_pause(
+    streams, watchers, passes, made
+):
     server = make_server()
-    write(server, [Txn((), tuple(puts(200)))] * 3)
-    async with server.watch() as keeping:
-        await keeping.create(key=b"other")
-        one, two = await asyncio.gather(replay(server, 2), replay(server, 2))
-        assert one == two == await replay(server, 2)
-    assert revisions(one) == [[2] * 200 + [3] * 200 + [4] * 200]
+    write(server, puts(1))
+    async with coming(server, [[{**ALL, "start_revision": 2}] * watchers] * streams):
+        await caught_up(server)
+    assert passes <= len(made) <= 2 * passes
 
 
-async def test_what_is_being_read_when_all_is_forgotten_is_not_kept(made):
+async def test_a_revision_of_very_many_events_holds_up_no_other_stream():
     server = make_server()
-    write(server, [Txn((), tuple(puts(1000)))])
-    async with server.watch() as client:
-        await client.create(**ALL, start_revision=2)
-        assert made, "it has begun"
-        assert client.stream.answers.empty()
-        server.services._watch._hub.recent.forget()
-        assert await client.settle() == await replay(server, 2)
-    assert made == [2, 2]
+    write(server, [Txn((), tuple(puts(20_000))), Put(b"~")])
+    async with crowd(server, 1, start_revision=2) as (long,):
+        assert revisions(await replay(server, 3, key=b"~", range_end=b"")) == [[3]]
+        assert long.stream.answers.empty()
 
 
-async def is_read_again(server, made, start, **request):
-    made.clear()
-    assert await replay(server, start, **request)
-    return bool(made)
-
-
-async def test_events_are_kept_of_eight_ranges(made):
+async def test_who_is_compacted_or_leaves_meanwhile_takes_nobody_with_him():
     server = make_server()
-    write(server, puts(3))
-    ends = [b"z%d" % number for number in range(9)]
-    async with crowd(server, 1):
-        for end in ends:
-            await replay(server, 2, range_end=end)
-        assert not await is_read_again(server, made, 2, range_end=ends[1])
-        assert await is_read_again(server, made, 2, range_end=ends[0])
+    write(server, puts(900))
+    streams = [[{**ALL, "start_revision": start}] for start in (2, 800, 800)]
+    async with coming(server, streams) as (early, leaving, staying):
+        await early.next()
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
+        leaving.task.cancel()
+        await server.compact(700)
+        assert len(await events_of(staying)) == 102
+        assert (await early.next()).compact_revision == 700
 
 
-async def test_of_a_range_the_newest_four_mebibytes_are_kept(made):
+async def test_a_history_that_cannot_be_read_ends_only_the_streams_that_need_it(monkeypatch):
+    server, history = make_server(), MemoryBackend.history
+
+    def damaged(backend, first, last, keys):
+        if is_within(b"k0", keys):
+            raise Corrupt("a version of k0")
+        return history(backend, first, last, keys)
+
+    write(server, puts(2))
+    monkeypatch.setattr(MemoryBackend, "history", damaged)
+    streams = [[{"key": key, "start_revision": 2}] for key in (b"k1", b"k0")]
+    async with coming(server, streams) as (other, unlucky):
+        assert await unlucky.error()
+        assert [event.kv.key for event in await events_of(other)] == [b"k1"]
+
+
+async def test_no_event_is_kept_once_it_is_sent():
     server = make_server()
-    write(server, puts(60, 100_000))
-    async with crowd(server, 1):
-        await replay(server, 2)
-        assert not await is_read_again(server, made, 25)
-        assert await is_read_again(server, made, 15)
-
-
-@pytest.mark.parametrize(("events", "is_kept"), [(4096, True), (4097, False)])
-async def test_a_revision_of_very_many_events_is_not_kept(events, is_kept, made):
-    server = make_server()
-    write(server, [Txn((), tuple(puts(events)))])
-    async with crowd(server, 1):
-        for _ in range(2):
-            made.clear()
-            async with crowd(server, 1, start_revision=2) as (client,):
-                assert len((await client.next()).events) == events
-    assert bool(made) != is_kept
+    write(server, [Put(b"kept?")] * 20)
+    async with crowd(server, 3, start_revision=2) as clients:
+        assert len(await events_of(clients[-1])) == 20
+        gc.collect()
+        shared = [each for each in gc.get_objects() if type(each) is SharedEvent]
+        assert not [each for each in shared if each.event.kv.key == b"kept?"]

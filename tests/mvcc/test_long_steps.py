@@ -11,7 +11,7 @@ import pytest
 
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.watches.history import read_history
+from etcdshim.watches.history import read_history, read_in_steps
 from etcdshim.watches.hub import Watcher
 from racos.mvcc.command import (
     Compact,
@@ -371,7 +371,8 @@ def test_a_watcher_that_passes_many_large_transactions(recent_bytes):
         store.commit()
     store.apply(Put(b"watched"))
     watcher = Watcher(None, 0, pb.WatchCreateRequest(key=b"watched", start_revision=1), Limits())
-    piece, lines = counted(read_history(store, [watcher], store.revision, Limits()))
+    piece, lines = counted(read_in_steps(store, [watcher], lambda: store.revision, Limits()))
+    assert read_history(store, [watcher], store.revision, Limits()).reached == piece.reached
     assert [each.event.kv.key for each in piece.events[watcher]] == [b"watched"]
     assert lines < 1.5 * LINES_MAX
 
