@@ -105,7 +105,7 @@ class KvService:
                 return await self._get(command, call)
             long = (command,) if self._backend.is_long(command) else ()
             read = partial(self._list, command, call)
-            return await self._lists.serve(long, read, self._answer_range, call.deadline)
+            return await self._lists.serve(long, read, self._answer_range, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -190,7 +190,7 @@ class KvService:
     async def _get(self, command: Range, call: Call) -> pb.RangeResponse:
         result, loaded = self._backend.range(command), values.NOTHING
         if result.kvs and isinstance(value := result.kvs[0].value, CodedValue):
-            loaded = {value: await self._fetches.load(value, call.deadline)}
+            loaded = {value: await self._fetches.load(value, call)}
         return self._responses.range(result, loaded)
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
@@ -218,7 +218,7 @@ class KvService:
             each if type(each) is Range else Range(each.key, each.range_end)
             for each in ranges_of(command)
         ]
-        return await self._lists.serve(ranges, read, self._answer_txn, call.deadline)
+        return await self._lists.serve(ranges, read, self._answer_txn, call)
 
     async def _write(self, request: pb.TxnRequest, call: Call) -> TxnResult:
         command = check_txn(request, self._limits.max_txn_ops)

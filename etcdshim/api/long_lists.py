@@ -7,20 +7,27 @@ crowd of clients that want everything.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Final, TypeVar
 
 from etcdshim.api import answer_size
+from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
-from etcdshim.waiting import Places
+from etcdshim.rpc.call import Call
 from racos.mvcc.command import Range, RangeResult, TxnResult
 from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
 
 __all__ = ["LongLists"]
 
 AT_ONCE: Final = 4  # of one size; large values take a round trip for each piece
+PAGES_BYTES: Final = 16 << 20  # of lists that are read in one step, together
 _KEY_BYTES: Final = 2048  # of an answer take as long as a key
+_FEW_KEYS: Final = 32  # an answer of so many is made even for a client that has others unread
+# A list that takes a second, and so much for each key, holds up no others any more: its client may
+# be slow, or nobody can give one of its values.
+_KEY_SECONDS: Final = 20e-6
+_COUNTED_SECONDS_MAX: Final = 30.0
 _UNKNOWN_KEYS: Final = 1 << 30
 
 R = TypeVar("R", RangeResult, TxnResult)
@@ -32,32 +39,46 @@ class LongLists:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._places: dict[int, Places] = defaultdict(lambda: Places(AT_ONCE))
+        self._places: dict[int, LargeAnswers] = {}  # by the most keys of a list
 
     async def serve(
         self,
         ranges: Iterable[Range],
         read: Callable[[], Awaitable[R]],
         answer: Callable[[R], Awaitable[T]],
-        deadline: float | None,
+        call: Call,
     ) -> T:
         """The `answer` to what is `read`. `ranges` are those of it that may be long."""
         keys = sum(map(self._keys, ranges))
         if keys <= KEYS_PER_STEP:
             result = await read()
             keys = answer_size.estimate(result) // _KEY_BYTES
-            if keys <= KEYS_PER_STEP:
+            if keys <= _FEW_KEYS:
                 return await answer(result)
-            if (places := self._of(keys)).is_free:
-                async with places.take(deadline):
+            if self._of(keys).is_free(call):
+                async with self._take(keys, call):
                     return await answer(result)
             del result  # a compaction may drop its large values while it waits
-        async with self._of(keys).take(deadline):
+        async with self._take(keys, call):
             return await answer(await read())
 
-    def _of(self, keys: int) -> Places:
+    def place(self, request: Range, call: Call) -> AbstractAsyncContextManager[None]:
+        """For one that is read and sent part by part."""
+        is_long = request.range_end and self._backend.is_long(request)
+        return self._take(self._keys(request), call) if is_long else nullcontext()
+
+    def _take(self, keys: int, call: Call) -> AbstractAsyncContextManager[None]:
+        return self._of(keys).take(call, keys if keys <= KEYS_PER_STEP else 1)
+
+    def _of(self, keys: int) -> LargeAnswers:
         """Each size is four times the one before."""
-        return self._places[keys.bit_length() // 2]
+        most, room = KEYS_PER_STEP, PAGES_BYTES // _KEY_BYTES
+        while most < keys:
+            most, room = 4 * most, AT_ONCE
+        if most not in self._places:
+            seconds = min(1.0 + most * _KEY_SECONDS, _COUNTED_SECONDS_MAX)
+            self._places[most] = LargeAnswers(room, counted_seconds=seconds)
+        return self._places[most]
 
     def _keys(self, request: Range) -> int:
         """So many would be fetched, as the store is now. An old revision may be long to find."""

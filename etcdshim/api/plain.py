@@ -296,7 +296,7 @@ class PlainCalls:
 
     async def _load(self, result: RangeResult, value: CodedValue, call: Call) -> Answer:
         try:
-            loaded = await self._fetches.load(value, call.deadline)
+            loaded = await self._fetches.load(value, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
         return _found(self._headers.encoded(result.revision), result.kvs[0], loaded)

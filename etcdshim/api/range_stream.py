@@ -10,6 +10,7 @@ from etcdshim.api import admission, convert, long_answers, long_work
 from etcdshim.api.catch_up import catch_up, is_ahead
 from etcdshim.api.checks import check_range, check_streamed
 from etcdshim.api.header import Headers, check_call
+from etcdshim.api.long_lists import LongLists
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.pb import rpc_pb2 as pb
@@ -27,12 +28,13 @@ class RangeStreamService:
     """All parts are of the revision at which the list began. One that is compacted meanwhile ends
     it with etcd's error."""
 
-    __slots__ = ("_access", "_backend", "_headers")
+    __slots__ = ("_access", "_backend", "_headers", "_lists")
 
     def __init__(self, backend: Backend, headers: Headers, access: Access) -> None:
         self._access = access
         self._backend = backend
         self._headers = headers
+        self._lists = LongLists(backend)
 
     async def range(self, stream: Stream) -> None:
         """Serve one list. A client that reads slowly gets it slowly; nothing gathers here."""
@@ -52,7 +54,8 @@ class RangeStreamService:
             await admission.wait(stream.deadline)
             await self._access.admit(wanted, stream)
             by_key = wanted.sort_target == pb.RangeRequest.KEY
-            await (self._send if by_key else self._send_sorted)(wanted, stream)
+            async with self._lists.place(wanted, stream):
+                await (self._send if by_key else self._send_sorted)(wanted, stream)
         except BackendFailure as failure:
             raise translate(failure) from failure
 

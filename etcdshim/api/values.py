@@ -6,8 +6,10 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
 from etcdshim.api.convert import Loaded, coded_values
+from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
-from etcdshim.waiting import Bounds, Places
+from etcdshim.rpc.call import Call
+from etcdshim.waiting import Bounds
 from racos.mvcc.command import CodedValue, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
@@ -46,12 +48,12 @@ class Fetches:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        # A value that nobody can give holds up those of others for a second at most.
-        self._places = Places(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
+        # A value that nobody can give holds up other clients for a second at most.
+        self._places = LargeAnswers(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
 
-    async def load(self, value: CodedValue, deadline: float | None) -> bytes:
+    async def load(self, value: CodedValue, call: Call) -> bytes:
         """Raises what `Backend.load` raises, and GrpcError."""
         if (found := self._backend.cached(value)) is not None:
             return found
-        async with self._places.take(deadline, value.length):
+        async with self._places.take(call, value.length):
             return (await self._backend.load((value,)))[0]

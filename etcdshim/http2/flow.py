@@ -13,12 +13,13 @@ class Flow:
     before it adds more.
     """
 
-    __slots__ = ("last", "parts", "waiter", "window")
+    __slots__ = ("counted", "last", "parts", "waiter", "window")
 
     def __init__(self, window: int) -> None:
         self.window = window  # bytes the peer takes; may be negative (RFC 9113 6.9.2)
         self.parts: deque[memoryview] = deque()
         self.last = b""  # frames to send behind all parts, which end the stream
+        self.counted = 0  # bytes, among the connection's unsent answers
         self.waiter: asyncio.Future[None] | None = None
 
     def add(self, data: bytes) -> None:

@@ -51,12 +51,15 @@ _JOIN_BYTES_MAX: Final = 64 * 1024  # larger writes are handed over in parts, wi
 # a slow network whatever comes later, such as the answer to a keep-alive, waits behind it.
 _AHEAD_BYTES_MAX: Final = 512 * 1024
 _WHOLE_BYTES_MAX: Final = 2 << 20  # but an answer up to this size is queued whole
+UNSENT_BYTES: Final = 16 << 20  # of unary answers; with so much there is no room for a long one
+_UNSENT_COUNTED: Final = UNSENT_BYTES // 4  # of one: shorter ones do not wait for a very long one
 
 
 class Outgoing:
     """Frames on their way out, the connection's window, and the streams' windows that matter."""
 
     __slots__ = (
+        "__weakref__",
         "_ahead",
         "_blocked",
         "_flows",
@@ -66,8 +69,10 @@ class Outgoing:
         "_out",
         "_pong",
         "_pong_timed",
+        "_room_waiters",
         "_stream_window",
         "_traffic",
+        "_unsent_bytes",
         "_window",
         "closed",
         "holding",
@@ -89,6 +94,8 @@ class Outgoing:
         self._pong_timed = False  # a timer will see to it
         self._flows: dict[int, Flow] = {}  # streams whose window is not the initial one
         self._blocked: dict[int, Flow] = {}  # those of them that wait for a window, in turn
+        self._unsent_bytes = 0
+        self._room_waiters: dict[asyncio.Future[None], None] = {}
         self._window = WINDOW_DEFAULT
         self._stream_window = WINDOW_DEFAULT
         self._frame_size = FRAME_SIZE_DEFAULT
@@ -181,6 +188,8 @@ class Outgoing:
         for part in parts:
             flow.add(part)
         flow.last = end
+        flow.counted = min(size, _UNSENT_COUNTED)
+        self._unsent_bytes += flow.counted
         self.push(stream, flow)
 
     def _flush_if_far_ahead(self) -> None:
@@ -249,6 +258,28 @@ class Outgoing:
         flow = self._flows.pop(stream, None)
         if flow is not None:
             flow.wake(error)
+            self._unsent_bytes -= flow.counted
+            if flow.counted and self.has_room:
+                for waiter in self._room_waiters:
+                    if not waiter.done():
+                        waiter.set_result(None)
+
+    @property
+    def has_room(self) -> bool:
+        """Whether the client has taken most of the answers that are whole. Open streams do not
+        count: each has a bound of its own, and a client may well leave one unread."""
+        return self.closed or self._unsent_bytes < UNSENT_BYTES
+
+    async def room(self) -> None:
+        """Until it `has_room`, or is closed. The call's deadline is the only one: it waits for
+        nobody but its own client."""
+        if not self.has_room:
+            waiter = self._loop.create_future()
+            self._room_waiters[waiter] = None
+            try:
+                await waiter
+            finally:
+                del self._room_waiters[waiter]
 
     @property
     def idle(self) -> bool:

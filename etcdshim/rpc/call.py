@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from google.protobuf.message import DecodeError, Message
 
+from etcdshim.http2.outgoing import Outgoing
 from etcdshim.http2.stream import Sink
 from etcdshim.rpc.wire import (
     CANCELLED,
@@ -54,6 +55,11 @@ class Call:
 
     # Of the client's certificate, as --client-cert-auth has checked it; empty without.
     common_name = ""
+
+    @property
+    def outgoing(self) -> Outgoing | None:
+        """Where its answer will wait until the client takes it, if that is known."""
+        return None
 
     # The rest belongs to the layer, not to handlers.
     count = 1  # of the calls that it stands for

@@ -31,6 +31,7 @@ from etcdshim.rpc.wire import (
 if TYPE_CHECKING:
     from etcdshim.http2.connection import Connection
     from etcdshim.http2.head import Head
+    from etcdshim.http2.outgoing import Outgoing
     from etcdshim.rpc.asgi import GrpcApp
 
 JOINED_BYTES_MAX = 64 * 1024  # of an answer; a longer one is sent in parts, without a copy
@@ -121,6 +122,10 @@ class UnaryCall(Call):
             return False
         self.message, self.rest = b"".join((self.message, *self.rest)), ()
         return True
+
+    @property
+    def outgoing(self) -> Outgoing | None:
+        return getattr(self._connection, "out", None)  # a gateway's call has no such connection
 
     @property
     def is_open(self) -> bool:

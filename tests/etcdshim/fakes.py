@@ -25,6 +25,7 @@ class FakeCall:
     def __init__(self, metadata: Mapping[str, str] | None = None) -> None:
         self.metadata: Mapping[str, str] = metadata or {}
         self.deadline: float | None = None
+        self.outgoing = None
         self.path = "/test"
 
     def header(self, name: bytes) -> bytes | None:

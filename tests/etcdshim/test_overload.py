@@ -146,6 +146,18 @@ async def test_of_short_lists_of_large_values_a_few_are_fetched_at_a_time(keys):
     assert [len(each.kvs[0].value) for each in answers] == [300_000] * AT_ONCE + [3] * 6
 
 
+async def test_lists_whose_values_nobody_gives_hold_up_others_for_a_second(time):  # noqa: F811
+    server = await fill(served(), 5, 300_000)
+    server.backend.open.clear()
+    calls = [begin(server, "KV/Range", PAGE) for _ in range(AT_ONCE + 1)]
+    await turns()
+    await time.go(1.25)
+    await turns()
+    assert len(server.backend.held) == AT_ONCE + 1
+    server.backend.open.set()
+    await asyncio.gather(*calls)
+
+
 def get(server, number, seconds, **fields):
     """As it comes over the wire."""
     path, request = "/etcdserverpb.KV/Range", pb.RangeRequest(key=b"k%05d" % number, **fields)
