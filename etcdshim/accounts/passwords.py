@@ -43,6 +43,7 @@ class Passwords:
     def __init__(self, cost: int = COST) -> None:
         self._cost = cost
         self._threads = ThreadPoolExecutor(THREADS, "password")
+        self._is_closed = False
         self._places = Places(THREADS, Bounds(calls=WAITING_MAX - THREADS))
 
     async def hash(self, password: str) -> bytes:
@@ -59,7 +60,10 @@ class Passwords:
 
     async def _run(self, work: Callable[[], T], deadline: float | None = None) -> T:
         async with self._places.take(deadline):
+            if self._is_closed:
+                raise Refusal.STOPPED.error()
             return await asyncio.get_running_loop().run_in_executor(self._threads, work)
 
     def close(self) -> None:
+        self._is_closed = True
         self._threads.shutdown(wait=False, cancel_futures=True)

@@ -253,6 +253,17 @@ async def test_logins_whose_time_is_up_hold_up_nobody():
     server.services.close()
 
 
+async def test_logins_that_wait_are_told_when_the_server_stops():
+    server = Guarded()
+    await server.set_up()
+    login = "Auth/Authenticate", pb.AuthenticateRequest(name="ann", password=PASSWORD)
+    calls = [begin(server, *login) for _ in range(MANY)]
+    await asyncio.sleep(0)
+    server.services.close()
+    await asyncio.wait(calls)
+    assert calls[-1].exception().message == "etcdserver: server stopped"
+
+
 @pytest.mark.parametrize(
     ("request_", "under_way"),
     [
