@@ -33,7 +33,6 @@ from etcdshim.rpc.call import Reply
 from etcdshim.waiting import Bounds, Places
 from racos.mvcc.auth.errors import UserEmpty
 from racos.mvcc.command import (
-    CodedValue,
     Compact,
     DeleteResult,
     PutResult,
@@ -188,10 +187,13 @@ class KvService:
             await self._quota.refuse(cost)
 
     async def _get(self, command: Range, call: Call) -> pb.RangeResponse:
-        result, loaded = self._backend.range(command), values.NOTHING
-        if result.kvs and isinstance(value := result.kvs[0].value, CodedValue):
-            loaded = {value: await self._fetches.load(value, call)}
-        return self._responses.range(result, loaded)
+        def again() -> RangeResult:
+            self._access.check(command, call)
+            return self._backend.range(command)
+
+        return self._responses.range(
+            *await self._fetches.get(self._backend.range(command), again, call)
+        )
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
         if self._backend.is_long(command):

@@ -290,16 +290,25 @@ class PlainCalls:
         if isinstance(value, CodedValue):
             found = self._backend.cached(value)
             if found is None:
-                return self._load(result, value, call)
+                return self._load(result, call)
             value = found
         return _found(self._headers.encoded(result.revision), result.kvs[0], value)
 
-    async def _load(self, result: RangeResult, value: CodedValue, call: Call) -> Answer:
+    async def _load(self, result: RangeResult, call: UnaryCall) -> Answer:
+        def again() -> RangeResult:
+            command = Range(call.message)
+            self._access.check(command, call)
+            return self._backend.range(command)
+
         try:
-            loaded = await self._fetches.load(value, call)
+            result, loaded = await self._fetches.get(result, again, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return _found(self._headers.encoded(result.revision), result.kvs[0], loaded)
+        header = self._headers.encoded(result.revision)
+        if not result.kvs:
+            return frame(header)
+        value = result.kvs[0].value
+        return _found(header, result.kvs[0], value if isinstance(value, bytes) else loaded[value])
 
 
 def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
 
 from etcdshim.api.convert import Loaded, coded_values
@@ -10,7 +10,7 @@ from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
 from etcdshim.waiting import Bounds
-from racos.mvcc.command import CodedValue, Result
+from racos.mvcc.command import CodedValue, RangeResult, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
@@ -51,9 +51,19 @@ class Fetches:
         # A value that nobody can give holds up other clients for a second at most.
         self._places = LargeAnswers(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
 
-    async def load(self, value: CodedValue, call: Call) -> bytes:
-        """Raises what `Backend.load` raises, and GrpcError."""
+    async def get(
+        self, result: RangeResult, again: Callable[[], RangeResult], call: Call
+    ) -> tuple[RangeResult, Loaded]:
+        """The result of a get, and the bytes that it needs. One that has had to wait is read
+        `again`: a compaction may have dropped its value. Raises as `load`, and GrpcError."""
+        value = result.kvs[0].value if result.kvs else None
+        if not isinstance(value, CodedValue):
+            return result, NOTHING
         if (found := self._backend.cached(value)) is not None:
-            return found
+            return result, {value: found}
+        waits = not self._places.is_free(call)
         async with self._places.take(call, value.length):
-            return (await self._backend.load((value,)))[0]
+            if not waits:
+                return result, {value: (await self._backend.load((value,)))[0]}
+            result = again()
+            return result, await load_all(self._backend, result)

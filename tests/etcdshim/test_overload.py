@@ -158,10 +158,11 @@ async def test_lists_whose_values_nobody_gives_hold_up_others_for_a_second(time)
     await asyncio.gather(*calls)
 
 
-def get(server, number, seconds, **fields):
+def get(server, number, seconds, token="", **fields):
     """As it comes over the wire."""
     path, request = "/etcdserverpb.KV/Range", pb.RangeRequest(key=b"k%05d" % number, **fields)
     headers, message = [(b"grpc-timeout", b"%dS" % seconds)], request.SerializeToString()
+    headers += [(b"token", token.encode())] if token else []
     call = serve(server.calls, path, server.routes[path], headers, message, asyncio.Event().wait)
     return asyncio.ensure_future(call)
 
@@ -187,6 +188,31 @@ async def test_for_gets_little_is_fetched_at_a_time_but_what_hangs_stops_nobody(
     assert fetched == [0, 1, 2, 3, 8, 9, 7, 6]
     server.backend.open.set()
     assert {len(pb.RangeResponse.FromString(await call).kvs[0].value) for call in calls} == {2000}
+
+
+@pytest.mark.parametrize("fields", [{}, {"limit": 1}], ids=["plain", "with a limit"])
+async def test_a_get_that_has_waited_reads_again_and_is_asked_again(fields, monkeypatch):
+    monkeypatch.setattr(values, "FETCHED_BYTES", 1)
+    server = await fill(Guarded(backend=Slow()), 4, 2000)
+    await server.set_up()
+    root, grant = await server.log_in("root"), pb.AuthUserGrantRoleRequest(user="ann", role="root")
+    await server.ask("Auth/UserGrantRole", grant, token=root)
+    ann = await server.log_in("ann")
+    server.routes = server.services.routes()
+    server.calls = UnaryCalls(GrpcApp(server.routes, None))
+    server.backend.open.clear()
+    calls = [get(server, number, 60, ann if number == 3 else root, **fields) for number in range(4)]
+    await turns()
+    server.backend.open.set()
+    await server.ask("KV/Put", pb.PutRequest(key=b"k00001", value=b"new"), token=root)
+    await server.ask("KV/DeleteRange", pb.DeleteRangeRequest(key=b"k00002"), token=root)
+    revoke = pb.AuthUserRevokeRoleRequest(name="ann", role="root")
+    await server.ask("Auth/UserRevokeRole", revoke, token=root)
+    with pytest.raises(GrpcError, match="permission denied"):
+        await calls.pop()
+    found = [[kv.value for kv in pb.RangeResponse.FromString(await call).kvs] for call in calls]
+    assert found == [[bytes(2000)], [b"new"], []]
+    server.services.close()
 
 
 async def test_who_loses_a_permission_while_his_list_waits_does_not_get_it():
