@@ -301,6 +301,36 @@ async def test_who_begins_behind_a_piece_gets_one_of_his_own():
     assert [piece.reached for piece in pieces] == [2, 8]
 
 
+def reads(count, starts):
+    """Of a history of so many puts: the calls of one reader, and which were given a piece."""
+    backend, limits, given = MemoryBackend(), Limits(), []
+    for put in puts(count):
+        backend.propose(put)
+    reader = Reader(backend, Hub(backend, Headers(backend)), limits)
+
+    def read(start):
+        watcher = Watcher(None, 0, pb.WatchCreateRequest(**ALL, start_revision=start), limits)
+        return asyncio.ensure_future(reader.read([watcher], lambda _: given.append(start)))
+
+    return list(map(read, starts)), given
+
+
+async def test_who_has_left_during_a_pass_is_given_nothing(made):
+    (leaving, staying), given = reads(900, (2, 3))
+    for _ in range(3):
+        await asyncio.sleep(0)
+    assert 0 < len(made) < 900
+    leaving.cancel()
+    await staying
+    assert (given, len(made)) == ([3], 900)
+
+
+async def test_who_is_near_the_end_does_not_wait_for_the_pass_of_one_far_behind():
+    calls, given = reads(1500, (2, 1500))
+    await asyncio.gather(*calls)
+    assert given == [1500, 2]
+
+
 async def test_what_is_written_while_a_piece_is_read_is_in_it():
     server = make_server()
     write(server, puts(600))
