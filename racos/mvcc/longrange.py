@@ -30,10 +30,13 @@ def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
         return False
     if at and history.has_more_changes(at, KEYS_PER_STEP):
         return True
-    if index.order.few(request.key, request.range_end, SHORT_KEYS) is not None:
-        return False
     if not index.order.reaches(request.range_end):
         return True
+    start, stop = fetch_window(request, 0, KEYS_PER_STEP + 1)
+    if stop - start <= KEYS_PER_STEP:  # a count or a page, whatever the range holds
+        return False
+    if index.order.few(request.key, request.range_end, SHORT_KEYS) is not None:
+        return False
     start, stop = fetch_window(request, *index.order.span(request.key, request.range_end))
     return stop - start > KEYS_PER_STEP
 
