@@ -31,7 +31,7 @@ from etcdshim.gateway.cors import Cors
 from etcdshim.limits import GRPC_OVERHEAD_BYTES, Limits
 from etcdshim.monitoring.access import guarded, only
 from etcdshim.monitoring.http import HttpApp
-from etcdshim.monitoring.metrics import CallCollector, LongCalls, WatcherCollector
+from etcdshim.monitoring.metrics import CallCollector, LongCalls, WaitingCollector, WatcherCollector
 from etcdshim.monitoring.revisions import PATH as REVISION_PATH
 from etcdshim.monitoring.revisions import Revisions
 from etcdshim.monitoring.systemd import notify
@@ -354,7 +354,8 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
         file = TimelineFile(config.data_dir)
         timekeeper = Timekeeper(backend, file.load(), file, error=clock_error)
         _put_in_front(app, services, backend, timekeeper, config)
-        for each in (long_calls, CallCollector(app, http), WatcherCollector(services.watchers)):
+        watchers, waiting = WatcherCollector(services.watchers), WaitingCollector(services.waiting)
+        for each in (long_calls, CallCollector(app, http), watchers, waiting):
             health.figures.add(each)
         also = _split_http(app, http, config)
         async with asyncio.TaskGroup() as group:

@@ -107,6 +107,10 @@ class Places:
         """Whether a call would begin at once."""
         return self._room > 0
 
+    @property
+    def waiting(self) -> int:
+        return len(self._line)
+
     @asynccontextmanager
     async def take(
         self, deadline: float | None, weight: int = 1, size_bytes: int = 0

@@ -84,6 +84,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the others do not wait for {{ $labels.instance }} because of its {{ $labels.reason }}"
+      - alert: RacosOverloaded
+        expr: racos_calls_waiting{job=~"racos.*"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} calls ({{ $labels.kind }}) wait for their turn at {{ $labels.instance }}"
       - alert: RacosFewDescriptors
         expr: process_open_fds{job=~"racos.*"} / process_max_fds{job=~"racos.*"} > 0.8
         for: 10m

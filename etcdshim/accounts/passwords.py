@@ -46,6 +46,10 @@ class Passwords:
         self._is_closed = False
         self._places = Places(THREADS, Bounds(calls=WAITING_MAX - THREADS))
 
+    @property
+    def waiting(self) -> int:
+        return self._places.waiting
+
     async def hash(self, password: str) -> bytes:
         """Raises GrpcError for one that is too long, or if too many wait."""
         data = password.encode()

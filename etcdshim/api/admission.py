@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 
 from etcdshim.waiting import Waiter, WaitingLine
 
-__all__ = ["wait"]
+__all__ = ["wait", "waiting"]
 
 SHARE_SECONDS: Final = 0.01  # of a turn, from the first such read on
 _WOKEN_MAX: Final = 64  # in a turn: the shortest reads use up the share, and to be woken costs too
@@ -81,3 +81,9 @@ async def wait(deadline: float | None = None) -> None:
     queue = _queues.get(loop) or _queues.setdefault(loop, _Queue())
     if queue.length or not queue.has_time(loop):
         await queue.join(loop, Waiter(loop, deadline))
+
+
+def waiting() -> int:
+    """How many such reads wait on the running loop."""
+    queue = _queues.get(asyncio.get_running_loop())
+    return 0 if queue is None else queue.length

@@ -58,7 +58,6 @@ class KvService:
     __slots__ = (
         "_access",
         "_backend",
-        "_fetches",
         "_gate",
         "_headers",
         "_large_writes",
@@ -67,6 +66,7 @@ class KvService:
         "_quota",
         "_responses",
         "_size",
+        "fetches",
     )
 
     def __init__(
@@ -78,7 +78,7 @@ class KvService:
         self._limits = limits
         self._headers = headers
         self._responses = convert.Responses(headers)
-        self._fetches = values.Fetches(backend)
+        self.fetches = values.Fetches(backend, self._access)
         self._lists = LongLists(backend)
         self._large_writes = Places(
             limits.txn_operations_under_way,
@@ -86,6 +86,14 @@ class KvService:
         )
         self._quota = quota.Quota(backend)
         self._size = SizeCheck(limits.max_request_bytes, backend.member_id)
+
+    def waiting(self) -> dict[str, int]:
+        """How many calls wait for their turn, by kind."""
+        return {
+            "get": self.fetches.waiting,
+            "list": self._lists.waiting,
+            "transaction": self._large_writes.waiting,
+        }
 
     async def range(self, request: pb.RangeRequest, call: Call) -> Reply:
         check_call(call, self._backend)
@@ -101,10 +109,12 @@ class KvService:
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
             if not command.range_end:
-                return await self._get(command, call)
-            long = (command,) if self._backend.is_long(command) else ()
-            read = partial(self._list, command, call)
-            return await self._lists.serve(long, read, self._answer_range, call)
+                found = await self.fetches.get(command, self._backend.range(command), call)
+                return self._responses.range(*found)
+            read, answer = partial(self._list, command, call), self._answer_range
+            if self._backend.is_long(command):
+                return await self._lists.serve((command,), read, answer, call)
+            return await self._lists.serve_short(self._backend.range(command), read, answer, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -185,15 +195,6 @@ class KvService:
         cost = quota.txn_cost(request)
         if cost and not self._backend.has_room(cost):
             await self._quota.refuse(cost)
-
-    async def _get(self, command: Range, call: Call) -> pb.RangeResponse:
-        def again() -> RangeResult:
-            self._access.check(command, call)
-            return self._backend.range(command)
-
-        return self._responses.range(
-            *await self._fetches.get(self._backend.range(command), again, call)
-        )
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
         if self._backend.is_long(command):

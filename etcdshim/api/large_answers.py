@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from math import inf
 from weakref import WeakKeyDictionary
 
@@ -18,12 +18,13 @@ class LargeAnswers:
     """A call waits among those of its connection first. So a client that reads slowly holds none of
     the common places, and one that asks for much is not before all others."""
 
-    __slots__ = ("_common", "_own", "_room")
+    __slots__ = ("_common", "_own", "_room", "waiting")
 
     def __init__(
         self, room: int, bounds: Bounds | None = None, counted_seconds: float = inf
     ) -> None:
         """As for `Places`; the last two hold for the common ones alone."""
+        self.waiting = 0  # calls: for a place, or for their clients to read
         self._room = room
         self._common = Places(room, bounds, counted_seconds)
         self._own: WeakKeyDictionary[Outgoing, Places] = WeakKeyDictionary()
@@ -36,14 +37,17 @@ class LargeAnswers:
     @asynccontextmanager
     async def take(self, call: Call, weight: int = 1) -> AsyncIterator[None]:
         """As `Places.take`."""
-        if (out := call.outgoing) is None:
-            async with self._common.take(call.deadline, weight):
-                yield
-            return
-        async with self._of(out).take(call.deadline, weight):
-            await out.room()
-            async with self._common.take(call.deadline, weight):
-                yield
+        out = call.outgoing
+        self.waiting, waits = self.waiting + 1, 1
+        try:
+            async with nullcontext() if out is None else self._of(out).take(call.deadline, weight):
+                if out is not None:
+                    await out.room()
+                async with self._common.take(call.deadline, weight):
+                    self.waiting, waits = self.waiting - 1, 0
+                    yield
+        finally:
+            self.waiting -= waits
 
     def _of(self, out: Outgoing) -> Places:
         return self._own.get(out) or self._own.setdefault(out, Places(self._room))

@@ -41,6 +41,10 @@ class LongLists:
         self._backend = backend
         self._places: dict[int, LargeAnswers] = {}  # by the most keys of a list
 
+    @property
+    def waiting(self) -> int:
+        return sum(each.waiting for each in self._places.values())
+
     async def serve(
         self,
         ranges: Iterable[Range],
@@ -51,14 +55,25 @@ class LongLists:
         """The `answer` to what is `read`. `ranges` are those of it that may be long."""
         keys = sum(map(self._keys, ranges))
         if keys <= KEYS_PER_STEP:
-            result = await read()
-            keys = answer_size.estimate(result) // _KEY_BYTES
-            if keys <= _FEW_KEYS:
+            return await self.serve_short(await read(), read, answer, call)
+        async with self._take(keys, call):
+            return await answer(await read())
+
+    async def serve_short(
+        self,
+        result: R,
+        read: Callable[[], Awaitable[R]],
+        answer: Callable[[R], Awaitable[T]],
+        call: Call,
+    ) -> T:
+        """As `serve`, for what has just been read in one step. It is `read` again after a wait."""
+        keys = answer_size.estimate(result) // _KEY_BYTES
+        if keys <= _FEW_KEYS:
+            return await answer(result)
+        if self._of(keys).is_free(call):
+            async with self._take(keys, call):
                 return await answer(result)
-            if self._of(keys).is_free(call):
-                async with self._take(keys, call):
-                    return await answer(result)
-            del result  # a compaction may drop its large values while it waits
+        del result  # a compaction may drop its large values while it waits
         async with self._take(keys, call):
             return await answer(await read())
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from zlib import crc32
 
 from etcdshim.accounts.access import Access
@@ -31,6 +33,11 @@ class MaintenanceService:
         self._backend = backend
         self._headers = headers
         self._hashing = Places(_HASHES_AT_ONCE)
+
+    @property
+    def waiting(self) -> int:
+        """Calls for a hash."""
+        return self._hashing.waiting
 
     async def status(self, _request: pb.StatusRequest, call: Call) -> pb.StatusResponse:
         check_call(call, self._backend)
@@ -93,10 +100,7 @@ class MaintenanceService:
 
     async def hash_kv(self, request: pb.HashKVRequest, call: Call) -> pb.HashKVResponse:
         """The hash of all keys and versions kept up to a revision; O(versions), in small steps."""
-        check_call(call, self._backend)
-        await catch_up(self._backend)
-        await self._access.demand(call, Guard.check_root)
-        async with self._hashing.take(call.deadline):
+        async with self._turn_to_hash(call):
             work, revision = await fingerprint(self._backend, request.revision)
         response = pb.HashKVResponse(
             hash=work.value, compact_revision=work.compact_revision, hash_revision=work.revision
@@ -107,15 +111,21 @@ class MaintenanceService:
     async def hash(self, _request: pb.HashRequest, call: Call) -> pb.HashResponse:
         """As HashKV now, with the alarms and which leases there are: everything replicated that
         does not change by itself."""
-        check_call(call, self._backend)
-        await catch_up(self._backend)
-        await self._access.demand(call, Guard.check_root)
-        async with self._hashing.take(call.deadline):
+        async with self._turn_to_hash(call):
             rest = [*sorted(self._backend.leases()), *self._backend.alarms()]
             work, revision = await fingerprint(self._backend, 0)
         response = pb.HashResponse(hash=crc32(repr(rest).encode(), work.value))
         self._headers.stamp(response.header, revision)
         return response
+
+    @asynccontextmanager
+    async def _turn_to_hash(self, call: Call) -> AsyncIterator[None]:
+        check_call(call, self._backend)
+        await catch_up(self._backend)
+        await self._access.demand(call, Guard.check_root)  # others take no place in the queue
+        async with self._hashing.take(call.deadline):
+            await self._access.demand(call, Guard.check_root)  # what is hashed is of now
+            yield
 
     def _is_learner(self) -> bool:
         own = self._backend.member_id

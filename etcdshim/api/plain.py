@@ -58,12 +58,17 @@ class PlainRoute(NamedTuple):
 
 
 def plain_routes(
-    backend: Backend, limits: Limits, headers: Headers, access: Access | None = None
+    backend: Backend,
+    limits: Limits,
+    headers: Headers,
+    access: Access | None = None,
+    fetches: values.Fetches | None = None,
 ) -> Mapping[str, PlainRoute]:
     """By path. A backend that was written for an earlier version has no bursts, or none of it."""
     if not (hasattr(backend, "submit") and hasattr(backend, "read")):
         return {}
-    calls = PlainCalls(backend, limits, headers, access or Access(backend, SimpleTokens(backend)))
+    access = access or Access(backend, SimpleTokens(backend))
+    calls = PlainCalls(backend, limits, headers, access, fetches or values.Fetches(backend, access))
     bursts = hasattr(backend, "submit_all") and hasattr(backend, "read_all")
     return {
         "/etcdserverpb.KV/Put": PlainRoute(calls.put, calls.puts if bursts else None),
@@ -88,11 +93,18 @@ class PlainCalls:
         "_size",
     )
 
-    def __init__(self, backend: Backend, limits: Limits, headers: Headers, access: Access) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        limits: Limits,
+        headers: Headers,
+        access: Access,
+        fetches: values.Fetches,
+    ) -> None:
         self._access = access
         self._gate = access.gate
         self._backend = backend
-        self._fetches = values.Fetches(backend)
+        self._fetches = fetches
         self._headers = headers
         self._responses = convert.Responses(headers)
         self._may_write_by_txn = limits.max_txn_ops > 0
@@ -295,13 +307,8 @@ class PlainCalls:
         return _found(self._headers.encoded(result.revision), result.kvs[0], value)
 
     async def _load(self, result: RangeResult, call: UnaryCall) -> Answer:
-        def again() -> RangeResult:
-            command = Range(call.message)
-            self._access.check(command, call)
-            return self._backend.range(command)
-
         try:
-            result, loaded = await self._fetches.get(result, again, call)
+            result, loaded = await self._fetches.get(Range(call.message), result, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
         header = self._headers.encoded(result.revision)

@@ -36,6 +36,10 @@ class RangeStreamService:
         self._headers = headers
         self._lists = LongLists(backend)
 
+    @property
+    def waiting(self) -> int:
+        return self._lists.waiting
+
     async def range(self, stream: Stream) -> None:
         """Serve one list. A client that reads slowly gets it slowly; nothing gathers here."""
         check_call(stream, self._backend)

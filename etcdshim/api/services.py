@@ -12,6 +12,7 @@ from google.protobuf.message_factory import GetMessageClass
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.passwords import Passwords
 from etcdshim.accounts.tokens import SimpleTokens, Tokens
+from etcdshim.api import admission
 from etcdshim.api.alarms import AlarmService
 from etcdshim.api.auth import AuthService
 from etcdshim.api.cluster import ClusterService
@@ -68,7 +69,7 @@ class Services:
         self._passwords = passwords or Passwords()
         self._kv = KvService(backend, limits, headers, access)
         self._range_stream = RangeStreamService(backend, headers, access)
-        self._plain = plain_routes(backend, limits, headers, access)
+        self._plain = plain_routes(backend, limits, headers, access, self._kv.fetches)
         self._watch = WatchService(backend, limits, headers, access)
         self.watchers = self._watch.count
         self._lease = LeaseService(backend, limits, headers, access)
@@ -100,6 +101,12 @@ class Services:
                     plain, burst = self._plain.get(path, PlainRoute())
                     table[path] = Unary(decoder, unary[path], plain, burst)
         return table
+
+    def waiting(self) -> dict[str, int]:
+        """How many calls wait for their turn, by kind. Ask on the loop that serves them."""
+        found = self._kv.waiting()
+        found["list"] += self._range_stream.waiting + admission.waiting()
+        return {**found, "hash": self._maintenance.waiting, "login": self._passwords.waiting}
 
     def close(self) -> None:
         self._watch.close()

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
+from etcdshim.accounts.access import Access
 from etcdshim.api.convert import Loaded, coded_values
 from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
 from etcdshim.waiting import Bounds
-from racos.mvcc.command import CodedValue, RangeResult, Result
+from racos.mvcc.command import CodedValue, Range, RangeResult, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
@@ -44,18 +45,23 @@ class Fetches:
     """For gets. What a member has asked of others cannot be taken back, so it asks for little at a
     time: else their answers would queue up until each comes too late."""
 
-    __slots__ = ("_backend", "_places")
+    __slots__ = ("_access", "_backend", "_places")
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: Backend, access: Access) -> None:
+        self._access = access
         self._backend = backend
         # A value that nobody can give holds up other clients for a second at most.
         self._places = LargeAnswers(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
 
+    @property
+    def waiting(self) -> int:
+        return self._places.waiting
+
     async def get(
-        self, result: RangeResult, again: Callable[[], RangeResult], call: Call
+        self, command: Range, result: RangeResult, call: Call
     ) -> tuple[RangeResult, Loaded]:
         """The result of a get, and the bytes that it needs. One that has had to wait is read
-        `again`: a compaction may have dropped its value. Raises as `load`, and GrpcError."""
+        again: a compaction may have dropped its value. Raises as `load`, and GrpcError."""
         value = result.kvs[0].value if result.kvs else None
         if not isinstance(value, CodedValue):
             return result, NOTHING
@@ -65,5 +71,6 @@ class Fetches:
         async with self._places.take(call, value.length):
             if not waits:
                 return result, {value: (await self._backend.load((value,)))[0]}
-            result = again()
+            self._access.check(command, call)
+            result = self._backend.range(command)
             return result, await load_all(self._backend, result)

@@ -63,6 +63,7 @@ class ElectionService:
         await self._backend.barrier()
         await self._line.look(request.name, call)
         leader = await self._line.first(request.name)
+        await self._line.look(request.name, call)  # that may have had to wait
         if leader is None:
             raise unknown(_NO_LEADER)
         return await self._announce(leader)

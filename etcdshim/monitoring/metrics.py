@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import resource
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
 from time import perf_counter
 from typing import Any, Final, NamedTuple
@@ -142,6 +142,18 @@ class WatcherCollector(Collector):
             ("slow_watcher", "Total number of unsynced slow watchers.", watchers.behind),
         ):
             yield GaugeMetricFamily(f"etcd_debugging_mvcc_{name}_total", text, value)
+
+
+class WaitingCollector(Collector):
+    def __init__(self, count: Callable[[], Mapping[str, int]]) -> None:
+        self._count = count
+
+    def collect(self) -> Iterator[Metric]:
+        text = "Costly calls that wait for their turn."
+        family = GaugeMetricFamily("racos_calls_waiting", text, labels=["kind"])
+        for kind, calls in self._count().items():
+            family.add_metric([kind], calls)
+        yield family
 
 
 class CallCollector(Collector):

@@ -103,6 +103,8 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
         pytest.param({"n1": {"racos_disk_stalled": "1"}}, ["RacosDiskHangs"], id="disk hangs"),
         pytest.param({"n1": {"racos_straggler pauses": "1"}}, ["RacosStraggler"], id="CPU limit"),
         pytest.param({"n1": {"racos_straggler distance": "1"}}, [], id="far"),
+        pytest.param({"n1": {"racos_calls_waiting": "40"}}, ["RacosOverloaded"], id="overload"),
+        pytest.param({"n1": {"racos_calls_waiting": "0x79 40x10"}}, [], id="a crowd"),
         pytest.param(
             {"n1": {"process_open_fds": "900"}}, ["RacosFewDescriptors"], id="descriptors"
         ),

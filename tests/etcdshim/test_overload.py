@@ -13,6 +13,7 @@ from etcdshim.gateway.app import Gateway
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.monitoring.http import HttpApp
+from etcdshim.pb import election_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcApp, GrpcError
 from etcdshim.rpc.local import serve
@@ -376,3 +377,91 @@ async def test_who_ask_for_metrics_together_share_them_and_nobody_gets_old_ones(
     app = HttpApp(member)
     assert await asyncio.gather(*[over_http(app, "/metrics") for _ in range(9)]) == [b"0"] * 9
     assert await over_http(app, "/metrics") == b"1"
+
+
+KINDS = dict.fromkeys(("get", "list", "transaction", "hash", "login"), 0)
+WAITING = {
+    "get": ("KV/Range", pb.RangeRequest(key=b"k00000"), 1),
+    "list": ("KV/Range", PAGE, AT_ONCE),
+    "transaction": ("KV/Txn", pb.TxnRequest(success=puts(100)), 4),
+}
+
+
+@pytest.mark.parametrize("kind", WAITING)
+async def test_who_waits_is_counted_until_he_begins_or_gives_up(kind, monkeypatch):
+    monkeypatch.setattr(values, "FETCHED_BYTES", 1)
+    server = await fill(served(txn_operations_under_way=400), 5, 300_000)
+    server.backend.open.clear()
+    *asked, under_way = WAITING[kind]
+    calls = [begin(server, *asked) for _ in range(10)]
+    await turns()
+    assert server.services.waiting() == {**KINDS, kind: 10 - under_way}
+    calls.pop().cancel()
+    await turns()
+    assert server.services.waiting() == {**KINDS, kind: 9 - under_way}
+    server.backend.open.set()
+    await asyncio.gather(*calls)
+    assert server.services.waiting() == KINDS
+
+
+@pytest.mark.parametrize(
+    ("kind", "method", "asked"),
+    [
+        ("hash", "Maintenance/HashKV", pb.HashKVRequest()),
+        ("login", "Auth/Authenticate", pb.AuthenticateRequest(name="ann", password=PASSWORD)),
+        ("list", "KV/Range", pb.RangeRequest(**ALL, limit=1)),
+    ],
+)
+@pytest.mark.usefixtures("slow_reads")
+async def test_so_are_hashes_logins_and_short_lists(kind, method, asked):
+    server = await fill(Guarded(), 3000)
+    await server.set_up()
+    root = await server.log_in("root")
+    calls = [begin(server, method, asked, token=root) for _ in range(MANY)]
+    most = 0
+    while not all(call.done() for call in calls):
+        await asyncio.sleep(0)
+        most = max(most, server.services.waiting()[kind])
+    await asyncio.gather(*calls)
+    assert MANY / 2 < most < MANY
+    assert server.services.waiting() == KINDS
+    server.services.close()
+
+
+async def test_gets_with_and_without_options_share_their_places(monkeypatch):
+    monkeypatch.setattr(values, "FETCHED_BYTES", 1)
+    server = await fill(served(), 2, 2000)
+    server.routes = server.services.routes()
+    server.calls = UnaryCalls(GrpcApp(server.routes, None))
+    server.backend.open.clear()
+    calls = [get(server, 0, 60, limit=1), get(server, 1, 60)]
+    await turns()
+    assert (len(server.backend.held), server.services.waiting()["get"]) == (1, 1)
+    server.backend.open.set()
+    await asyncio.gather(*calls)
+
+
+@pytest.mark.parametrize(
+    ("path", "asked"),
+    [
+        ("etcdserverpb.Maintenance/HashKV", pb.HashKVRequest()),
+        ("etcdserverpb.Maintenance/Hash", pb.HashRequest()),
+        ("v3electionpb.Election/Leader", election_pb2.LeaderRequest(name=b"k")),
+    ],
+)
+async def test_who_loses_a_role_while_he_waits_learns_nothing_of_later(path, asked):
+    server = Guarded()
+    await server.backend.propose(Txn((), tuple(Put(b"k/%d" % key) for key in range(3000)), ()))
+    await server.set_up()
+    root, grant = await server.log_in("root"), pb.AuthUserGrantRoleRequest(user="ann", role="root")
+    await server.ask("Auth/UserGrantRole", grant, token=root)
+    handler, ann = server.services.routes()[f"/{path}"].handler, await server.log_in("ann")
+    calls = [asyncio.ensure_future(handler(asked, FakeCall({"token": ann}))) for _ in range(MANY)]
+    await calls[0]
+    revoke = pb.AuthUserRevokeRoleRequest(name="ann", role="root")
+    await server.ask("Auth/UserRevokeRole", revoke, token=root)
+    assert not calls[-1].done()
+    with pytest.raises(GrpcError, match="permission denied"):
+        await calls.pop()
+    await asyncio.gather(*calls, return_exceptions=True)
+    server.services.close()

@@ -81,7 +81,8 @@ async def read_all(peer, count):
 @pytest.mark.parametrize("request_", LARGE.values(), ids=LARGE)
 async def test_a_few_are_made_and_the_others_when_it_reads(server, request_):
     async with asking(server, request_) as slow:
-        assert 4 <= len(await made(slow)) <= 8
+        assert 4 <= (begun := len(await made(slow))) <= 8
+        assert sum(server.services.waiting().values()) == len(STREAMS) - begun
         async with asking(server, request_, [1]) as other:
             await read_all(other, 1)
         await read_all(slow, len(STREAMS))
@@ -116,6 +117,7 @@ async def test_of_lists_in_parts_a_few_are_under_way_unless_their_clients_are_sl
         stream.reading.clear()
     await turns()
     assert all(stream.answers.empty() for stream in streams[AT_ONCE:])
+    assert server.services.waiting()["list"] == len(streams) - AT_ONCE
     await time.go(1.25)
     await turns()
     assert all(call.done() for call in calls[AT_ONCE:])
