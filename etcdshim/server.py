@@ -31,7 +31,13 @@ from etcdshim.gateway.cors import Cors
 from etcdshim.limits import GRPC_OVERHEAD_BYTES, Limits
 from etcdshim.monitoring.access import guarded, only
 from etcdshim.monitoring.http import HttpApp
-from etcdshim.monitoring.metrics import CallCollector, LongCalls, WaitingCollector, WatcherCollector
+from etcdshim.monitoring.metrics import (
+    CallCollector,
+    HandlingTimes,
+    LongCalls,
+    WaitingCollector,
+    WatcherCollector,
+)
 from etcdshim.monitoring.revisions import PATH as REVISION_PATH
 from etcdshim.monitoring.revisions import Revisions
 from etcdshim.monitoring.systemd import notify
@@ -344,19 +350,10 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
         backend = NodeBackend(node)
         passwords = Passwords(config.bcrypt_cost)
         services = Services(backend, _limits_of(config), make_tokens(backend), passwords)
-        health, long_calls = NodeHealth(node), LongCalls()
-        http = HttpApp(health)
-        app = GrpcApp(
-            long_calls.timed(services.routes()),
-            http,
-            limits=GrpcLimits(max_request_bytes=config.max_request_bytes + GRPC_OVERHEAD_BYTES),
-        )
+        app, http = _application(node, services, config)
         file = TimelineFile(config.data_dir)
         timekeeper = Timekeeper(backend, file.load(), file, error=clock_error)
         _put_in_front(app, services, backend, timekeeper, config)
-        watchers, waiting = WatcherCollector(services.watchers), WaitingCollector(services.waiting)
-        for each in (long_calls, CallCollector(app, http), watchers, waiting):
-            health.figures.add(each)
         also = _split_http(app, http, config)
         async with asyncio.TaskGroup() as group:
             group.create_task(_close_on(stop, services, node))
@@ -386,6 +383,24 @@ async def _serve(config: NodeConfig, disk: Callable[[Path], Disk]) -> int:
             await asyncio.Event().wait()  # `_die` says so
     log.info("server.stopped")
     return 0
+
+
+def _application(node: Node, services: Services, config: NodeConfig) -> tuple[GrpcApp, HttpApp]:
+    """The services, and the plain HTTP that tells of them and of the node."""
+    health, long_calls = NodeHealth(node), LongCalls()
+    handling = HandlingTimes() if config.times_calls else None
+    http = HttpApp(health)
+    app = GrpcApp(
+        long_calls.timed(services.routes()),
+        http,
+        limits=GrpcLimits(max_request_bytes=config.max_request_bytes + GRPC_OVERHEAD_BYTES),
+        durations=handling.note if handling else None,
+    )
+    watchers, waiting = WatcherCollector(services.watchers), WaitingCollector(services.waiting)
+    for each in (long_calls, CallCollector(app, http), watchers, waiting, handling):
+        if each is not None:
+            health.figures.add(each)
+    return app, http
 
 
 def _stop_by_signal() -> asyncio.Event:

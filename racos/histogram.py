@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Sequence
 
 
 class Histogram:
-    """Durations by buckets whose bounds double, as etcd's do."""
+    """Durations by buckets whose bounds double, as most of etcd's do."""
 
     __slots__ = ("_bounds", "_counts", "total")
 
@@ -17,9 +18,15 @@ class Histogram:
         self._counts = [0] * (count + 1)
         self.total = 0.0  # seconds
 
-    def note(self, seconds: float) -> None:
-        self._counts[bisect_left(self._bounds, seconds)] += 1
-        self.total += seconds
+    @classmethod
+    def with_bounds(cls, bounds: Sequence[float]) -> Histogram:
+        histogram = cls(0.0, len(bounds))
+        histogram._bounds = list(bounds)
+        return histogram
+
+    def note(self, seconds: float, times: int = 1) -> None:
+        self._counts[bisect_left(self._bounds, seconds)] += times
+        self.total += seconds * times
 
     def above(self, seconds: float) -> int:
         """How many took longer than the first bound from `seconds` on."""

@@ -50,6 +50,7 @@ _METHODS: Final = {
     for method in service.methods
 }
 _LABELS: Final = ("grpc_type", "grpc_service", "grpc_method")
+_HANDLING_BOUNDS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10)  # seconds
 _RANGE: Final = "/etcdserverpb.KV/Range"
 _WRITES: Final = tuple(
     f"/etcdserverpb.{name}"
@@ -129,6 +130,26 @@ def _timed(handler: Callable[..., Awaitable[Any]], durations: Histogram) -> Any:
             durations.note(perf_counter() - begun)
 
     return timed
+
+
+class HandlingTimes(Collector):
+    """How long all calls took, for `--metrics=extensive`."""
+
+    def __init__(self) -> None:
+        self._by_path = {path: Histogram.with_bounds(_HANDLING_BOUNDS) for path in _METHODS}
+
+    def note(self, path: str, seconds: float, calls: int) -> None:
+        self._by_path[path].note(seconds, calls)
+
+    def collect(self) -> Iterator[Metric]:
+        text = (
+            "Histogram of response latency (seconds) of gRPC that had been application-level "
+            "handled by the server."
+        )
+        family = HistogramMetricFamily("grpc_server_handling_seconds", text, labels=_LABELS)
+        for path, durations in self._by_path.items():
+            family.add_metric(_METHODS[path], durations.buckets(), durations.total)
+        yield family
 
 
 class WatcherCollector(Collector):

@@ -10,10 +10,11 @@ import asyncio
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
+from time import perf_counter
 
 from etcdshim.http2.stream import DIRECT
 from etcdshim.rpc.call import Call, GrpcLimits, Routes, Stream, Streaming, Unary
-from etcdshim.rpc.counts import CallCounts, Traffic
+from etcdshim.rpc.counts import CallCounts, Durations, Traffic
 from etcdshim.rpc.deadlines import Overseer
 from etcdshim.rpc.unary import is_grpc, only_message, respond, status_of
 from etcdshim.rpc.wire import (
@@ -61,11 +62,19 @@ _NO_MORE_BODY: Event = {"type": "http.response.body", "body": b"", "more_body": 
 class GrpcApp:
     """An ASGI application that serves `routes` as gRPC and hands everything else to `http`."""
 
-    def __init__(self, routes: Routes, http: AsgiApp, *, limits: GrpcLimits | None = None) -> None:
+    def __init__(
+        self,
+        routes: Routes,
+        http: AsgiApp,
+        *,
+        limits: GrpcLimits | None = None,
+        durations: Durations | None = None,
+    ) -> None:
+        """Without `durations` no call is timed."""
         self.routes = dict(routes)
         self.http = http
         self.limits = GrpcLimits() if limits is None else limits
-        self.overseer = Overseer(self.limits)
+        self.overseer = Overseer(self.limits, durations)
         self.counts = CallCounts()
         self.traffic = Traffic()
         self._services = {path.rpartition("/")[0] for path in self.routes}
@@ -117,6 +126,8 @@ class GrpcApp:
         receive: Receive,
         send: Send,
     ) -> None:
+        if self.overseer.durations is not None:
+            call.timed_from = perf_counter()
         self.overseer.enter(call)
         try:
             try:

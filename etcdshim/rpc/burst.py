@@ -9,6 +9,7 @@ its calls apart: from there on each is the `UnaryCall` that it would have been.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterator, Sequence
+from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from etcdshim.rpc.call import Call
@@ -55,6 +56,8 @@ class Burst(Call):
         self._streams = streams
         self._apart: dict[int, UnaryCall] = {}  # by stream
         self._begun = 0.0
+        # Not `timed_from`: a burst also leaves the overseer when its calls go on apart.
+        self._all_timed_from = 0.0 if calls.durations is None else perf_counter()
         self.deadline = None
         timeouts = [head.timeout for head in heads if head.timeout is not None]
         if timeouts:
@@ -88,6 +91,9 @@ class Burst(Call):
             return
         self._end()
         self._is_over = True
+        if (durations := self._calls.durations) is not None:
+            answered = self.count - answers.count(None)
+            durations(self.path, perf_counter() - self._all_timed_from, answered)
         if set(map(type, answers)) == {bytes}:
             self._connection.answer_all(self._streams, cast("Sequence[bytes]", answers))
             return
@@ -139,6 +145,7 @@ class Burst(Call):
         head, stream = self._heads[place], self._streams[place]
         call = UnaryCall(self._calls, self.path, head, self._connection, stream)
         call.message, call.answer = self.messages[place], self.answer
+        call.timed_from = self._all_timed_from
         if head.timeout is not None:
             call.deadline = self._begun + parse_timeout(head.timeout)
         self._calls.overseer.enter(call)

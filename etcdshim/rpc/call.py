@@ -63,6 +63,7 @@ class Call:
 
     # The rest belongs to the layer, not to handlers.
     count = 1  # of the calls that it stands for
+    timed_from = 0.0  # by `perf_counter`, until its duration is told; 0: it is not timed
     task: asyncio.Task[Any]  # runs the handler
     end: GrpcError | None = None  # why the layer stopped the handler
     bucket: set[Call] | None = None  # this call's place in the overseer

@@ -11,8 +11,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from itertools import chain
+from time import perf_counter
 
 from etcdshim.rpc.call import Call, GrpcLimits, Stream
+from etcdshim.rpc.counts import Durations
 from etcdshim.rpc.wire import UNAVAILABLE, GrpcError, Receive
 
 _WIDTH = 0.01  # seconds a bucket spans: how late a deadline may be noticed
@@ -24,7 +26,8 @@ _STALLED = "etcdserver: stream cut: the reader was too slow, resume from the las
 class Overseer:
     """Stops calls that ran out of time and streams nobody reads. One per event loop."""
 
-    def __init__(self, limits: GrpcLimits) -> None:
+    def __init__(self, limits: GrpcLimits, durations: Durations | None = None) -> None:
+        self.durations = durations
         self._slow_after = limits.slow_after
         self._look_interval = limits.stall_timeout / _LOOKS
         self._buckets: dict[int, set[Call]] = {}
@@ -70,7 +73,8 @@ class Overseer:
 
     def await_departure(self, call: Call, departures: Receive) -> None:
         """This call's client may leave, which the server tells if asked: ask if it takes long."""
-        self.leave(call)
+        if call.bucket is not None:
+            call.bucket.discard(call)
         call.departures = departures
         now = asyncio.get_running_loop().time()
         self._place(call, now, now + self._slow_after)
@@ -80,6 +84,14 @@ class Overseer:
             call.bucket.discard(call)
         if call.watcher is not None:
             call.watcher.cancel()
+        if call.timed_from:
+            self.tell_duration(call)
+
+    def tell_duration(self, call: Call) -> None:
+        """Of a call that has ended, if it was timed; once."""
+        if call.timed_from and self.durations is not None:
+            self.durations(call.path, perf_counter() - call.timed_from, 1)
+            call.timed_from = 0.0
 
     def _place(self, call: Call, now: float, due: float) -> None:
         if call.deadline is not None and call.deadline < due:
@@ -107,11 +119,15 @@ class Overseer:
     def add_stream(self, stream: Stream) -> None:
         """Watch a stream's sends until `remove_stream`."""
         self._streams.add(stream)
+        if self.durations is not None:
+            stream.timed_from = perf_counter()
         if self._looking is None:
             self._schedule_look()
 
     def remove_stream(self, stream: Stream) -> None:
         self._streams.discard(stream)
+        if stream.timed_from:
+            self.tell_duration(stream)
 
     def _schedule_look(self) -> None:
         loop = asyncio.get_running_loop()

@@ -30,6 +30,8 @@ async def serve(
     calls.counts.started[path] += 1
     if call.serve(route, [frame(message)]):
         calls.overseer.await_departure(call, departures)
+    else:
+        calls.overseer.tell_duration(call)
     try:
         answer = await outcome.future
     except asyncio.CancelledError:

@@ -8,6 +8,7 @@ by), the handler can begin as if there had been no prelude.
 from __future__ import annotations
 
 import asyncio
+from time import perf_counter
 from typing import Final
 
 from etcdshim.http2.head import Head
@@ -35,6 +36,7 @@ class Preludes:
 
     def __init__(self, app: GrpcApp) -> None:
         self.counts = app.counts
+        self.overseer = app.overseer
         self.reader = FrameReader(app.limits.max_request_bytes, "")  # it is never fed
         self._routes = {
             path.encode("latin-1"): (path, route)
@@ -95,6 +97,8 @@ class _Prelude(Call):
         self._preludes = preludes
         self._route = route
         self._stream = stream
+        if preludes.overseer.durations is not None:
+            self.timed_from = perf_counter()
         stream.begin(200, STREAM_HEADERS)
         stream.on_change = self._go_on
 
@@ -150,6 +154,8 @@ class _Prelude(Call):
         counts.received[self.path] += self._is_asked
         if code != OK:
             counts.failed[self.path, code] += 1
+        if self.timed_from:
+            self._preludes.overseer.tell_duration(self)
         self._end()
         self._stream.finish(tuple(status_fields(code, text)))
 

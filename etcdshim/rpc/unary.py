@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from time import perf_counter
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from etcdshim.http2.frames import INTERNAL_ERROR
@@ -85,6 +86,8 @@ class UnaryCall(Call):
         self._calls = calls
         self._connection: Connection | _Gone = connection
         self._stream = stream
+        if calls.durations is not None:
+            self.timed_from = perf_counter()
 
     def serve(self, route: Unary, body: Sequence[bytes]) -> bool:
         """Answer, or begin to; whether the call goes on."""
@@ -264,6 +267,7 @@ class UnaryCalls:
         self.loop = asyncio.get_running_loop()
         self.overseer = app.overseer
         self.counts = app.counts
+        self.durations = app.overseer.durations
 
     def route(self, head: Head) -> Any:
         """Path and route of a call, if it is a unary one that can be served here."""
@@ -278,7 +282,11 @@ class UnaryCalls:
         path, route = head.route
         call = UnaryCall(self, path, head, connection, stream)
         self.counts.started[path] += 1
-        return call if call.serve(route, body) else None
+        if call.serve(route, body):
+            return call
+        if call.timed_from:
+            self.overseer.tell_duration(call)
+        return None
 
     def is_too_large(self, head: Head, first: bytes) -> bool:  # noqa: ARG002
         """Whether the message announced by the body's first bytes is over the limit."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 
 import pytest
 
@@ -108,3 +109,23 @@ def test_calls_are_counted(cluster: LocalCluster) -> None:
     assert ask(endpoint, "/health")[0] == 200
     after = {sample: value(endpoint, sample) for sample in samples}
     assert {sample: after[sample] - before[sample] for sample in samples} == samples
+
+
+def test_how_long_calls_take_is_told_on_demand(cluster: LocalCluster) -> None:
+    name = "grpc_server_handling_seconds"
+    assert name not in ask(cluster.endpoints()[0], "/metrics")[1]
+    method = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'
+    told = []
+    for kind in (LocalCluster, EtcdCluster):
+        with kind(1, flags=("--metrics=extensive",)) as running:
+            (endpoint,) = running.endpoints()
+            with channel(endpoint) as opened:
+                begun = time.monotonic()
+                for _ in range(7):
+                    Client(opened).put(key=b"k", value=b"v")
+                seconds = time.monotonic() - begun
+            assert value(endpoint, f"{name}_count{{{method}}}") == 7
+            assert 0 < value(endpoint, f"{name}_sum{{{method}}}") < seconds
+            text = ask(endpoint, "/metrics")[1]
+            told.append((described(text)[name], labels(text)[f"{name}_bucket"]))
+    assert told[0] == told[1]

@@ -99,9 +99,12 @@ class Backend(MemoryBackend):
 class Client:
     """A connection to the services of a backend."""
 
-    def __init__(self, backend=None, calls=BurstCalls, window=1 << 30, tokens=None, **limits):
+    def __init__(
+        self, backend=None, calls=BurstCalls, window=1 << 30, tokens=None, durations=None, **limits
+    ):
         self.backend = backend or Backend()
-        self.app = GrpcApp(Services(self.backend, Limits(**limits), tokens).routes(), plain_http)
+        routes = Services(self.backend, Limits(**limits), tokens).routes()
+        self.app = GrpcApp(routes, plain_http, durations=durations)
         self.socket = Socket()
         self.closed = []
         self.socket.close = lambda: self.closed.append(True)
@@ -218,11 +221,13 @@ def drawn(chance):
     return calls
 
 
-async def conversation(seed, calls):
+async def conversation(seed, calls, durations=None):
     chance = random.Random(seed)
     backend = Backend(quota_bytes=chance.choice([130_000, 1 << 30]))
     backend.do(Put(b"large", bytes(chance.choice([20_001, 65_537])), LEASE))
-    client = Client(backend, calls, max_request_bytes=chance.choice([5000, 1 << 20]))
+    client = Client(
+        backend, calls, durations=durations, max_request_bytes=chance.choice([5000, 1 << 20])
+    )
     for _ in range(8):
         client.call(*drawn(chance))
         await client.settle()

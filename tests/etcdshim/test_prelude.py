@@ -58,7 +58,10 @@ class Client:
     def __init__(self, *fields, window=1000, has_prelude=True, method=b"POST"):
         self.backend = Backend()
         self.services = Services(self.backend)
-        self.app = GrpcApp(self.services.routes(), None)
+        self.timed = []
+        self.app = GrpcApp(
+            self.services.routes(), None, durations=lambda *told: self.timed.append(told)
+        )
         serving = Serving(self.app, UnaryCalls(self.app), 10, 1 << 20, lambda _: None)
         if has_prelude:
             serving = serving._replace(prelude=prelude.Preludes(self.app).begin)
@@ -112,6 +115,7 @@ class Client:
         await self.does(None)
         counts = self.app.counts
         assert self.app.statistics() == {"unary": 0, "streams": 0}
+        assert len(self.timed) == counts.started[PATH]
         return counts.started[PATH], +counts.failed, counts.received[PATH], counts.sent[PATH]
 
 

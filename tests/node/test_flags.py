@@ -229,7 +229,7 @@ class TestFlagsWithoutEffect:
             "--experimental-of-tomorrow",
             "--experimental-of-tomorrow=5",
             "--enable-v2",
-            "--metrics=extensive",
+            "--metrics=all",
             "--unsafe-no-fsync",
         ],
     )

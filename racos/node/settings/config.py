@@ -106,6 +106,7 @@ class NodeConfig:
     compact_after_seconds: float = 0.0  # history is dropped by itself; 0: it is not
     compact_revisions: int = 0  # the same, by their number
     corrupt_check_seconds: float = 2.0  # between comparisons of the members; 0: at starts only
+    times_calls: bool = False  # for /metrics
     client_tls: TlsSettings | None = None  # for https:// URLs of clients and metrics
     peer_tls: TlsSettings | None = None
     self_signed_years: int = 1  # that certificates last which --auto-tls makes
@@ -188,6 +189,14 @@ def _data_dir(given: Given) -> Path:
     return Path(f"{given.text('name')}.etcd")
 
 
+def _warnings(given: Given) -> tuple[str, ...]:
+    client_urls = [url for flag in _CLIENT_LISTENERS for url in given.words(flag)]
+    found = tls.warnings(given, client_urls, given.words("listen-peer-urls"))
+    if (word := given.text("metrics")) not in ("basic", "extensive"):  # etcd starts with any
+        found += (f'--metrics has no effect: "{word}" is neither basic nor extensive',)
+    return found
+
+
 def _configure(given: Given) -> NodeConfig:
     if "listen-client-urls" in given and "advertise-client-urls" not in given:
         raise ConfigError(
@@ -195,8 +204,7 @@ def _configure(given: Given) -> NodeConfig:
         )
     data_dir = _data_dir(given)
     kept, (name, advertised, members, warnings) = _origin(given, data_dir)
-    client_urls = [url for flag in _CLIENT_LISTENERS for url in given.words(flag)]
-    warnings += tls.warnings(given, client_urls, given.words("listen-peer-urls"))
+    warnings += _warnings(given)
     compact_after, compact_revisions = _retention(given)
     log_outputs = outputs_of(given)
     _check_choice("--logger", given.text("logger"), ("zap",))
@@ -215,6 +223,7 @@ def _configure(given: Given) -> NodeConfig:
         quota_backend_bytes=_quota(given.number("quota-backend-bytes")),
         max_request_bytes=min(given.number("max-request-bytes"), REQUEST_BYTES_MAX),
         max_txn_ops=given.number("max-txn-ops"),
+        times_calls=given.text("metrics") == "extensive",
         grpc_gateway=given.truth("enable-grpc-gateway"),
         cors=given.words("cors") or ("*",),
         watch_progress_notify_interval=_progress(given.seconds("watch-progress-notify-interval")),

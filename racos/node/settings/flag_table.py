@@ -52,6 +52,7 @@ _MEMBER = (
     _used("advertise-client-urls", Kind.TEXT, "http://localhost:2379", "told to clients"),
     _used("listen-client-http-urls", Kind.TEXT, "", "plain HTTP, which the client URLs lack then"),
     _used("listen-metrics-urls", Kind.TEXT, "", "where /metrics, /health, .. are served, too"),
+    _used("metrics", Kind.TEXT, "basic", "basic, or extensive: also how long gRPC calls take"),
     _used("listen-peer-urls", Kind.TEXT, "http://localhost:2380", "where members connect"),
     _used("initial-advertise-peer-urls", Kind.TEXT, "http://localhost:2380", "told to members"),
     _used("initial-cluster", Kind.TEXT, "", "NAME=URL,NAME=URL for each member; alone if absent"),
@@ -249,12 +250,6 @@ _OTHER = (
         """feature-gates discovery-fallback=proxy enable-v2v3 v2-deprecation=not-yet
         distributed-tracing-address=localhost:4317 distributed-tracing-service-name=etcd
         distributed-tracing-instance-id log-package-levels""",
-    ),
-    *_each(
-        Treatment.IGNORED,
-        "histograms of single gRPC calls are not kept",
-        Kind.TEXT,
-        "metrics=basic",
     ),
 )
 
