@@ -76,11 +76,15 @@ class Keeper:
     async def _round(self) -> bool:
         sent = time.monotonic()
         stub = self._stubs[self.turns % len(self._stubs)]
-        requests = [rpc_pb2.LeaseKeepAliveRequest(ID=id_) for id_ in self._lives]
+        # The most urgent first: on a busy machine this client does not get through all in a round.
+        lives = sorted(self._lives.values(), key=lambda life: life.promised)
+        requests = [rpc_pb2.LeaseKeepAliveRequest(ID=life.id) for life in lives]
         try:
             async for answer in stub.LeaseKeepAlive(iter(requests), timeout=ANSWER_SECONDS):
-                assert answer.TTL == TTL, f"{answer.ID} is gone"
-                self._lives[answer.ID].promised = sent
+                life = self._lives[answer.ID]
+                left = life.age(time.monotonic())
+                assert answer.TTL == TTL, f"{life.id} is gone; {left:.1f} s of its TTL were left"
+                life.promised = sent
         except grpc.aio.AioRpcError:
             self.turns += 1
             return False
