@@ -46,6 +46,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full: nothing new is taken"
+      - alert: RacosNoRoomForState
+        expr: racos_state_lacks_room{job=~"racos.*"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot catch up: its disk has no room for the others' state"
       - alert: RacosFragmentsMissing
         expr: racos_fragments_missing{job=~"racos.*"} > 0
         for: 1h

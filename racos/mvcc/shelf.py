@@ -86,7 +86,20 @@ class Shelf(Protocol):
 
     @property
     def flushed_sequence(self) -> int:
-        """Commits up to this sequence are durable here; 0 before the first flush since a start."""
+        """The newest commit that is durable here rests on this record; 0 before the first flush
+        since a start. Later commits may rest on the same one: `flushed_steps` tells them apart."""
+
+    @property
+    def committed_steps(self) -> int:
+        """The number of the last commit. They are counted from the start on."""
+
+    @property
+    def flushed_steps(self) -> int:
+        """Commits up to this number are durable."""
+
+    @property
+    def lacks_space(self) -> bool:
+        """Whether the last write or flush found the disk full. Commits wait in memory then."""
 
     @property
     def unflushed_bytes(self) -> int:
@@ -101,6 +114,9 @@ class Shelf(Protocol):
 
     def close(self) -> None: ...
 
+    def discard(self) -> None:
+        """Close it, whatever state it is in, and give its space back."""
+
 
 class MemoryShelf:
     """A Shelf in memory. `crash` does what a power cut may do to one on disk."""
@@ -113,6 +129,8 @@ class MemoryShelf:
         self._durable = 0
         self._flushed = 0
         self._unflushed_bytes = 0
+        self._committed = 0
+        self.lacks_space = False
 
     def get(self, key: bytes) -> bytes | None:
         value: bytes | None = self._map.get(key)
@@ -161,6 +179,7 @@ class MemoryShelf:
 
     def commit(self, sequence: int = 0) -> None:
         self._undo.append((sequence, self._open))
+        self._committed += 1
         self._open = {}
 
     def durable(self, sequence: int) -> bool:
@@ -181,6 +200,14 @@ class MemoryShelf:
     @property
     def flushed_sequence(self) -> int:
         return self._flushed
+
+    @property
+    def committed_steps(self) -> int:
+        return self._committed
+
+    @property
+    def flushed_steps(self) -> int:
+        return self._committed - len(self._undo)
 
     @property
     def unflushed_bytes(self) -> int:
@@ -208,6 +235,9 @@ class MemoryShelf:
 
     def close(self) -> None:
         """Nothing to close: what was committed stays."""
+
+    def discard(self) -> None:
+        self.close()
 
     def _safe(self) -> int:
         """How many of the commits in `_undo` rest on durable records only."""

@@ -638,6 +638,7 @@ class Node:
             self._compact_at = now
         self.driver.keeper.is_cramped = room.is_cramped
         self.driver.keeper.may_hold = room.is_ample
+        self.driver.keeper.receiver.room.free_bytes = room.free_bytes
         if room.is_short and not room.is_cramped and now >= self._compact_at:
             # What is deleted takes its space in the index until that is compacted.
             self._compact_at = now + COMPACT_SECONDS

@@ -113,6 +113,14 @@ class SimIndex(MemoryShelf):
     def flushed_sequence(self) -> int:
         return self._index.flushed_sequence
 
+    @property
+    def committed_steps(self) -> int:
+        return self._index.committed_steps
+
+    @property
+    def flushed_steps(self) -> int:
+        return self._index.flushed_steps
+
     def crash(self, pick: Callable[[int], int] = lambda _count: 0) -> None:
         touched = {key for _, replaced in self._undo for key in replaced} | self._open.keys()
         super().crash(pick)

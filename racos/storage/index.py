@@ -132,7 +132,8 @@ class Index:
         # Steps that wait for the log, oldest first: the record each of them rests on, whether it is
         # a long one, and what it changes.
         self._waiting: deque[tuple[int, bool, Changes]] = deque()
-        self._committed_steps = self._written_steps = 0
+        self._committed_steps = self._written_steps = self._flushed_steps = 0
+        self._write_starved = False  # the last write found no space
         # The keys of the older half, the younger one and the open step in order, as far as they
         # were there at the last scan. None of these ever loses a key.
         self._orders: list[list[bytes]] = [[], [], []]
@@ -141,7 +142,7 @@ class Index:
         self._is_closed = False
         self._damage = ""  # found by a read or by a flush; final
         self.flushes = Histogram(0.001, 14)  # noted by the one thread that flushes
-        self._flush_covers = 0
+        self._flush_covers = 0, 0  # up to which record, and step
         self._flush_bytes = 0
         self._flush_starved = False  # the flush that ran last found no space
         self._flush_not_before = 0.0
@@ -261,8 +262,10 @@ class Index:
             self._db.write(batch, self._write_options)
         except Exception as error:  # as above
             if _lacks_space(error):
+                self._write_starved = True
                 return False
             self._fail(error)
+        self._write_starved = False
         self._unflushed_bytes += size
         return True
 
@@ -284,7 +287,7 @@ class Index:
             return
         if not self.may_flush(self._unflushed_bytes):
             return
-        self._flush_covers = self._written_sequence
+        self._flush_covers = self._written_sequence, self._written_steps
         self._flush_bytes, self._unflushed_bytes = self._unflushed_bytes, 0
         self._flush_starved = False
         self._flusher = threading.Thread(target=self._run_flush, name="index")
@@ -305,7 +308,7 @@ class Index:
             self._unflushed_bytes += self._flush_bytes
             self._flush_not_before = time.monotonic() + STARVED_SECONDS
         else:
-            self._flushed_sequence = self._flush_covers
+            self._flushed_sequence, self._flushed_steps = self._flush_covers
         return False
 
     def compact(self) -> None:
@@ -318,6 +321,18 @@ class Index:
     @property
     def flushed_sequence(self) -> int:
         return self._flushed_sequence
+
+    @property
+    def committed_steps(self) -> int:
+        return self._committed_steps
+
+    @property
+    def flushed_steps(self) -> int:
+        return self._flushed_steps
+
+    @property
+    def lacks_space(self) -> bool:
+        return self._write_starved or self._flush_starved
 
     @property
     def unflushed_bytes(self) -> int:
@@ -356,6 +371,11 @@ class Index:
             except Exception as error:  # as above; the log has what it lacks
                 if not _lacks_space(error):
                     raise ShelfError(f"{self.directory}: index cannot be closed: {error}") from None
+
+    def discard(self) -> None:
+        with contextlib.suppress(ShelfError):
+            self.close()
+        erase(self.directory)
 
     # -- inside ----------------------------------------------------------------------------------
 

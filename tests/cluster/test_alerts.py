@@ -90,6 +90,7 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
         ),
         pytest.param({"n1": {"etcd_server_quota_backend_bytes": "0"}}, [], id="no quota"),
         pytest.param({"n1": {"racos_disk_short": "1"}}, ["RacosDiskShort"], id="disk"),
+        pytest.param({"n1": {"racos_state_lacks_room": "1"}}, ["RacosNoRoomForState"], id="state"),
         pytest.param(
             {"n1": {"racos_fragments_missing": "7"}}, ["RacosFragmentsMissing"], id="away"
         ),

@@ -47,11 +47,11 @@ class Tmpfs:
         found = os.statvfs(self.inside)
         return found.f_bavail * found.f_frsize
 
-    def fill(self) -> int:
-        """Take all that is left, to the last page; how many bytes that were."""
+    def fill(self, but_bytes: int = 0) -> int:
+        """Take all that is left but so much, to the last page; how many bytes that were."""
         taken = 0
         with open(self.inside / HOG, "ab", buffering=0) as file, contextlib.suppress(OSError):
-            while True:
+            while not but_bytes or self.free_bytes() > but_bytes:
                 taken += file.write(bytes(HOG_BYTES))
         return taken
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -13,9 +14,10 @@ from bench.users import turn_on
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import LeaseStub, MaintenanceStub
+from racos.node.peers import state_room
 from tests.e2e.backups import etcdctl
 from tests.robustness.client import Client
-from tests.robustness.faults import restart
+from tests.robustness.faults import kill, restart
 from tests.robustness.history import Outcome
 from tests.robustness.load import PATIENCE, Load, Mix
 from tests.robustness.small_disk import SmallDiskCluster
@@ -210,6 +212,40 @@ async def test_a_node_that_is_left_nothing_ends_and_starts_again_with_space() ->
     )
     assert "No space left on device" in lines[1]
     print("\n".join(lines))
+
+
+async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does() -> None:
+    """On an empty directory, where all of it rests on the same record of the log."""
+    victim, others, keys = "n3", ("n1", "n2"), 8000
+    flags = (f"--segment-bytes={MIB}", f"--history-bytes={MIB}")
+    with SmallDiskCluster(3, {victim: 2 * DISK_BYTES}, flags) as cluster:
+        disk, logged = cluster.disk(victim), cluster.log_path(victim).read_text
+        await kill(cluster, [victim])
+        async with Client("n1", cluster.endpoint("n1"), []) as client:
+            for first in range(0, keys, 100):
+                puts = [{"key": b"%d" % (first + key), "value": bytes(1000)} for key in range(100)]
+                request = pb.TxnRequest(success=[{"request_put": put} for put in puts])
+                await client.kv.Txn(request, timeout=PATIENCE)
+        await until(
+            "history is forgotten",
+            lambda: all(cluster.figure(name, "racos_log_floor") for name in others),
+        )
+        for each in disk.inside.iterdir():
+            shutil.rmtree(each) if each.is_dir() else each.unlink()
+        disk.fill(but_bytes=6 * MIB)
+        cluster.start(victim)
+        await until("no room", lambda: cluster.figure(victim, "racos_state_lacks_room") == 1)
+        assert not (disk.inside / "index.new").exists()
+        assert "state.taken" not in logged()
+        pid = cluster.pid(victim)
+        disk.give_back()
+        await until("state", lambda: "state.taken" in logged(), state_room.PAUSE_SECONDS / 2)
+        await asyncio.to_thread(cluster.wait_ready, names=[victim])
+        async with Client(victim, cluster.endpoint(victim), []) as client:
+            everything = pb.RangeRequest(key=ALL, range_end=ALL, count_only=True)
+            assert (await client.kv.Range(everything, timeout=PATIENCE)).count == keys
+        assert (cluster.pid(victim), cluster.figure(victim, "racos_state_lacks_room")) == (pid, 0)
+        assert "state.wrong" not in logged()
 
 
 def disarmed(cluster: LocalCluster) -> str:

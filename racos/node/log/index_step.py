@@ -7,24 +7,25 @@ from racos.storage.log import Log
 
 
 class IndexStep:
-    """It rests on a record of the log, so that has to be durable first, and then the index."""
+    """The last one that was committed. It rests on a record of the log, so that has to be durable
+    first, and then the index."""
 
-    __slots__ = ("_is_flushed", "_log", "_sequence", "_shelf")
+    __slots__ = ("_log", "_number", "_sequence", "_shelf")
 
     def __init__(self, shelf: Shelf, log: Log, sequence: int) -> None:
         self._shelf = shelf
         self._log = log
         self._sequence = sequence  # of the record; 0 for an empty log
-        self._is_flushed = False  # or on its way to the disk
+        # Earlier steps may rest on the same record, and a flush may fail for lack of space.
+        self._number = shelf.committed_steps
 
     def is_durable(self) -> bool:
         """Ask now and then: this also begins what is missing."""
-        shelf, sequence = self._shelf, self._sequence
+        shelf = self._shelf
         shelf.durable(self._log.durable_sequence)
-        if self._log.durable_sequence < sequence or shelf.flushing:
+        if self._log.durable_sequence < self._sequence or shelf.flushing:
             return False
-        if not self._is_flushed or shelf.flushed_sequence < sequence:
-            self._is_flushed = True
+        if shelf.flushed_steps < self._number:
             shelf.flush()
             return False
         return True

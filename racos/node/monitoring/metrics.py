@@ -50,6 +50,11 @@ class NodeCollector(Collector):
         yield from _of_space(figures.space, figures.log_segments)
         yield from _of_scrub(figures.scrub)
         yield from _of_silence(figures.silence)
+        yield GaugeMetricFamily(
+            "racos_state_lacks_room",
+            "Whether this member needs another's state, and its disk had no room for that.",
+            self._node.driver.keeper.receiver.lacks_room,
+        )
 
     def _networks(self) -> Metric:
         family = GaugeMetricFamily(

@@ -5,7 +5,8 @@ asked for when the one before was kept, and stages it in an index of its own bes
 When all is there and durable, that one takes the old one's place and the replica begins anew on it,
 as after a restart: everything it knew of lower slots is forgotten at once, and it never votes there
 again. A crash before that leaves the old index, one after it the new. If the sender dies, or takes
-too long, the replica begins again with another: two indexes are not of the same moment.
+too long, the replica begins again with another: two indexes are not of the same moment. It also
+begins again if the new index is damaged, and, later, if the disk has no room for it (`state_room`).
 
 What the sender's log keeps does not travel: of each coded batch that the state refers to come the
 descriptor and the number of references. Fragments that this replica has are kept, the others are
@@ -20,6 +21,7 @@ from typing import NamedTuple, Protocol
 from racos.core.generations import Generations
 from racos.core.messages import Payload, PayRecord
 from racos.core.peers import ANSWER_SECONDS_MAX
+from racos.errors import ShelfError, ShelfFull
 from racos.mvcc.shelf import KEYS_END, Shelf, Snapshot
 from racos.mvcc.sums import Reading
 from racos.node.common import Common
@@ -29,6 +31,7 @@ from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.entries import Entry
 from racos.node.log.index_step import IndexStep
 from racos.node.log.writer import LogWriter
+from racos.node.peers.state_room import StateRoom
 from racos.node.peers.wire import Behind, StateChunk, StateRequest
 
 CHUNK_BYTES = 512 << 10
@@ -275,6 +278,7 @@ class Receiver:
         "_writer",
         "now",
         "received_bytes",
+        "room",
         "staged",
     )
 
@@ -302,6 +306,7 @@ class Receiver:
         self._avoid: dict[int, float] = {}  # peers that failed -> until when
         self.now = 0.0
         self.received_bytes = 0
+        self.room = StateRoom()
         # A complete and durable index. Whoever drives this replica ends it then, puts that in the
         # place of the present one in one step, and starts a replica on it.
         self.staged: Shelf | None = None
@@ -309,6 +314,11 @@ class Receiver:
     @property
     def active(self) -> bool:
         return self._taking is not None or self.staged is not None
+
+    @property
+    def lacks_room(self) -> bool:
+        """Whether this replica needs a state, and the last one did not fit on its disk."""
+        return self.room.is_lacking(self.now, is_taking=self.active)
 
     def behind(self, peer: int, message: Behind, frontier: int) -> bool:
         """A peer was asked for history that it has forgotten. True if that is news: the state is
@@ -330,8 +340,15 @@ class Receiver:
     def _begin(self, peer: int, replaces: int | None, why: str) -> None:
         if self._avoid.get(peer, 0.0) > self.now or self._stage is None:
             return
+        if not self.room.may_begin(self.now):
+            return
+        try:
+            shelf = self._stage()
+        except ShelfFull:
+            self._no_room()
+            return
         self._number += 1
-        self._taking = _Taking(self._number, peer, self._stage(), self.now, replaces)
+        self._taking = _Taking(self._number, peer, shelf, self.now, replaces)
         self._report(f"state.taking from_lane={peer} {why}")
         self._ask(self._taking)
 
@@ -379,8 +396,31 @@ class Receiver:
             self._complete(taking)
         else:
             taking.shelf.commit(self._log.last_sequence)
-            taking.shelf.durable(self._log.durable_sequence)  # else all of it waits in memory
-            self._ask(taking)
+            self._write(taking)  # else all of it waits in memory
+            if self._taking is taking:
+                self._ask(taking)
+
+    def _write(self, taking: _Taking) -> None:
+        """What has come, as far as the log allows. The attempt may end here, well or not."""
+        try:
+            if taking.complete is None:
+                taking.shelf.durable(self._log.durable_sequence)
+            elif taking.complete.is_durable():
+                self._finish(taking)
+                return
+        except ShelfError as error:  # nothing of this replica's own is harmed
+            self._abandon(str(error))
+            return
+        if taking.shelf.lacks_space:
+            self._abandon("the disk is full", avoid_seconds=0.0)
+            self._no_room()
+
+    def _no_room(self) -> None:
+        self.room.failed(self.now)
+        self._report(
+            "state.no_room: this member needs the state of another, and its disk has no room for "
+            "that beside its own; it tries again when more is free"
+        )
 
     def _kept(self, generations: Generations | None, position: int, portable: bytes) -> bytes:
         """The entry for a batch here: with the fragments that this log has, or with none yet."""
@@ -403,13 +443,13 @@ class Receiver:
         needed = self._retention.needed(taking.frontier, self._log.last_segment)
         retention.write_start(taking.shelf, needed)
         sequence = self._log.last_sequence
-        taking.complete = IndexStep(taking.shelf, self._log, sequence)
         known = taking.generations
         if known is not None:
             is_another = known.newest.number != self._catalog.generations.newest.number
             kept.write_begun(taking.shelf, sequence if is_another else self._begun)
         checkpoint.write_applied(taking.shelf, taking.frontier, sequence)
         taking.shelf.commit(sequence)
+        taking.complete = IndexStep(taking.shelf, self._log, sequence)
 
     def tick(self, now: float, frontier: int) -> None:
         """Ask again, look for another sender, or install what is durable."""
@@ -420,8 +460,7 @@ class Receiver:
         if taking.replaces is None and frontier >= taking.frontier > 0:
             self._abandon("no longer needed")
         elif taking.complete is not None:
-            if taking.complete.is_durable():
-                self._finish(taking)
+            self._write(taking)
         elif now - taking.heard_at >= GIVE_UP_SECONDS:
             self._abandon("no answer")
         elif now - max(taking.asked_at, taking.heard_at) >= ANSWER_SECONDS:
@@ -436,12 +475,12 @@ class Receiver:
         taking = self._taking
         assert taking is not None
         self._report(f"state.abandoned from_lane={taking.peer}: {why}")
-        taking.shelf.close()
+        taking.shelf.discard()
         self._avoid[taking.peer] = self.now + avoid_seconds
         self._taking = None
         self._behind_since = None
 
     def close(self) -> None:
         if self._taking is not None:
-            self._taking.shelf.close()
+            self._taking.shelf.discard()
             self._taking = None

@@ -1,0 +1,180 @@
+"""A state that comes to a disk without room for it, or to one that spoils it."""
+
+import time
+from itertools import pairwise
+
+import pytest
+
+from racos.errors import ShelfError, ShelfFull
+from racos.mvcc.shelf import MemoryShelf
+from racos.node.log.index_step import IndexStep
+from racos.node.peers.state_room import PAUSE_SECONDS, PAUSE_SECONDS_MAX, WANTED_SECONDS, StateRoom
+from racos.storage.index import Index
+from tests.node.site import Site
+from tests.node.test_transfer import pair
+
+
+class Staged(MemoryShelf):
+    """From so many steps on it is `full` or `damaged`; or its flush `starves`."""
+
+    def __init__(self, fault, steps):
+        super().__init__()
+        self.fault, self.steps = fault, steps
+        self.is_discarded = False
+
+    def durable(self, sequence):
+        if self.committed_steps >= self.steps:
+            if self.fault == "damaged":
+                raise ShelfError("index.new: index is damaged")
+            self.lacks_space |= self.fault == "full"
+        return super().durable(sequence)
+
+    def flush(self):
+        self.lacks_space |= self.fault == "starves"
+        if self.fault != "starves":
+            super().flush()
+
+    def _safe(self):
+        """Steps that were not written cannot be flushed; those before them can."""
+        written = self.steps - 1 - self.flushed_steps
+        return min(super()._safe(), written) if self.fault == "full" else super()._safe()
+
+    def discard(self):
+        self.is_discarded = True
+
+
+def faulty(monkeypatch, fault, steps=2):
+    two = pair(monkeypatch)
+    two.fault, two.attempts = fault, []
+
+    def stage():
+        two.attempts.append(Staged(two.fault, steps))
+        if two.fault == "no start":
+            raise ShelfFull("index.new: index cannot be opened")
+        return two.attempts[-1]
+
+    two.receiver = two.behind.keeper.receiver
+    two.receiver._stage = stage
+    two.receiver.room.free_bytes = 1000
+    return two
+
+
+def told(two, event):
+    return sum(line.startswith(event) for line in two.behind.reports)
+
+
+@pytest.mark.parametrize("fault", ["full", "starves", "no start"])
+def test_it_is_given_up_and_taken_when_more_is_free(monkeypatch, fault):
+    two = faulty(monkeypatch, fault)
+    assert not two.receiver.lacks_room
+    assert not two.run(PAUSE_SECONDS - 1)
+    assert (len(two.attempts), told(two, "state.no_room")) == (1, 1)
+    assert two.attempts[0].is_discarded or fault == "no start"
+    assert two.receiver.lacks_room
+    assert not two.active()
+    two.fault, two.receiver.room.free_bytes = "", 2000
+    assert two.run()
+    two.restart()
+    assert two.behind.references == two.ahead.references
+
+
+def test_nothing_more_is_asked_for_that_would_wait_in_memory(monkeypatch):
+    two = faulty(monkeypatch, "full")
+    two.run()
+    assert len(two.chunks) == 2
+
+
+def test_the_last_part_does_not_count_unless_it_was_written(monkeypatch):
+    whole = pair(monkeypatch)
+    assert whole.run()
+    two = faulty(monkeypatch, "full", steps=len(whole.chunks))
+
+    def flush_all_before(_message):
+        two.behind.sync()
+        two.attempts[0].durable(two.behind.log.durable_sequence)
+        two.attempts[0].flush()
+
+    two.lost = flush_all_before
+    assert not two.run()
+    assert two.chunks[-1].last
+    assert told(two, "state.no_room") == 1
+
+
+def test_a_damaged_one_is_taken_anew(monkeypatch):
+    two = faulty(monkeypatch, "damaged")
+    assert not two.run(1.0)
+    assert "state.abandoned from_lane=0: index.new: index is damaged" in two.behind.reports
+    assert two.attempts[0].is_discarded
+    assert not two.receiver.lacks_room
+    two.fault = ""
+    assert two.run(6.0)
+
+
+def test_one_that_is_not_needed_any_more_gives_its_space_back(monkeypatch):
+    two = faulty(monkeypatch, "")
+    two.lost = lambda _message: len(two.chunks) >= 2
+    two.run(1.0)
+    two.receiver.tick(two.now, 40)
+    assert two.attempts[0].is_discarded
+
+
+def test_without_more_room_it_is_tried_ever_more_rarely():
+    room, tried = StateRoom(), []
+    for now in range(4000):
+        room.free_bytes = 1000 + now % 100
+        if room.may_begin(now):
+            tried.append(now)
+            room.failed(now)
+    pauses = [later - earlier for earlier, later in pairwise(tried)]
+    assert pauses == [30, 60, 120, 240, 480, *[PAUSE_SECONDS_MAX] * 3]
+    assert room.is_lacking(now, is_taking=False)
+    assert room.is_lacking(now + WANTED_SECONDS, is_taking=True)
+    assert not room.is_lacking(now + WANTED_SECONDS, is_taking=False)
+
+
+@pytest.mark.parametrize("sequence", [0, 1], ids=["an empty log", "the same record as before"])
+def test_a_step_is_not_durable_while_there_is_no_space_to_flush_it(tmp_path, sequence):
+    log, index = Site().log, Index(tmp_path / "index", member_id=1, cluster_id=1)
+
+    def step():
+        index.put(b"k", b"v")
+        index.commit(sequence)
+        return IndexStep(index, log, sequence)
+
+    def settle(step):
+        end = time.monotonic() + 30
+        while not step.is_durable():
+            assert time.monotonic() < end
+
+    settle(step())
+    index.may_flush = lambda _size: False
+    second = step()
+    assert not any(second.is_durable() for _ in range(10))
+    index.may_flush = lambda _size: True
+    settle(second)
+    assert index.unflushed_bytes == 0
+    index.discard()
+    assert not index.directory.exists()
+
+
+@pytest.mark.parametrize("failing", ["write", "flush"])
+def test_an_index_knows_that_it_lacks_space(tmp_path, failing):
+    log, index = Site().log, Index(tmp_path / "index", member_id=1, cluster_id=1)
+    database = index._db
+
+    class Full:
+        def __getattr__(self, name):
+            return refuse if name == failing else getattr(database, name)
+
+    def refuse(*_):
+        raise Exception("IO error: No space left on device")
+
+    index._db = Full()
+    index.put(b"k", b"v")
+    index.commit(0)
+    step, end = IndexStep(index, log, 0), time.monotonic() + 30
+    while not index.lacks_space:
+        assert not step.is_durable()
+        assert time.monotonic() < end
+    assert not any(step.is_durable() for _ in range(1000))
+    index.discard()
