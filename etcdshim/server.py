@@ -6,6 +6,7 @@ The only module of the shim that knows the node.
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import os
 import signal
@@ -91,6 +92,7 @@ READY_SECONDS = 1.0  # after which one that is not ready says so, again and agai
 RETRY_SECONDS = 0.2
 FINISH_SECONDS = 1.0  # at the end, for calls that are under way
 PROTOCOLS = ("h2", "http/1.1")  # under TLS, for clients to choose from
+_DISK_IS_FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
 class NodeBackend:
@@ -275,7 +277,9 @@ def run(
     except KeyboardInterrupt:
         return _refuse(config, "interrupted before it began to serve")
     except OSError as error:
-        where = f"{error.filename}: " if error.filename is not None else ""
+        # A write that fails does not know its file.
+        place = error.filename or (config.data_dir if error.errno in _DISK_IS_FULL else None)
+        where = "" if place is None else f"{place}: "
         return _refuse(config, f"{where}{error.strerror or error}")
     except BaseExceptionGroup as group:
         return _refuse_group(config, group)

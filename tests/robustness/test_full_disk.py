@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import shutil
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -246,6 +247,19 @@ async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does
             assert (await client.kv.Range(everything, timeout=PATIENCE)).count == keys
         assert (cluster.pid(victim), cluster.figure(victim, "racos_state_lacks_room")) == (pid, 0)
         assert "state.wrong" not in logged()
+
+
+async def test_a_first_start_on_a_full_disk_names_the_directory() -> None:
+    cluster = SmallDiskCluster(1, {"n1": DISK_BYTES})
+    with contextlib.closing(cluster):
+        cluster.disk("n1").fill()
+        cluster.start("n1")
+        await until("the end", lambda: cluster.state("n1") is State.GONE)
+        last = cluster.last_log_line("n1")
+        assert last.startswith(f"racos: n1: {cluster.data_path('n1')}")
+        assert last.endswith(": No space left on device")
+        cluster.disk("n1").give_back()
+        await restart(cluster, ["n1"])
 
 
 def disarmed(cluster: LocalCluster) -> str:
