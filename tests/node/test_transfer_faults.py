@@ -132,6 +132,23 @@ def test_without_more_room_it_is_tried_ever_more_rarely():
     assert not room.is_lacking(now + WANTED_SECONDS, is_taking=False)
 
 
+@pytest.mark.parametrize(
+    ("free", "tried"),
+    [
+        pytest.param([1000, 0, 0, 1000, 1000, 1000], [0], id="its own"),
+        pytest.param([1000, 0, 0, 0, 0, 1000], [0, 5], id="another program's"),
+    ],
+)
+def test_space_that_comes_back_counts_if_somebody_else_had_it(free, tried):
+    room, begun = StateRoom(), []
+    for now, free_bytes in enumerate(free):
+        room.free_bytes = free_bytes
+        if room.may_begin(now):
+            begun.append(now)
+            room.failed(now)
+    assert begun == tried
+
+
 @pytest.mark.parametrize("sequence", [0, 1], ids=["an empty log", "the same record as before"])
 def test_a_step_is_not_durable_while_there_is_no_space_to_flush_it(tmp_path, sequence):
     log, index = Site().log, Index(tmp_path / "index", member_id=1, cluster_id=1)

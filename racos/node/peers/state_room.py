@@ -11,28 +11,32 @@ PAUSE_SECONDS = 30.0
 PAUSE_SECONDS_MAX = 900.0
 WANTED_SECONDS = 10.0  # a replica that needs a state is told so more often
 _MORE_FREE = 1.125
+_SETTLED_SECONDS = 3.0  # after an attempt: `free_bytes` does not show what that has taken any more
 
 
 class StateRoom:
-    __slots__ = ("_free_then", "_pause", "_retry_at", "_wanted_at", "free_bytes")
+    __slots__ = ("_failed_at", "_free_least", "_pause", "_wanted_at", "free_bytes")
 
     def __init__(self) -> None:
         self.free_bytes = 0  # of the disk; whoever knows sets it
-        self._free_then = 0  # when the last attempt began
+        self._free_least = 0  # at the start of the last attempt, or since its end
         self._pause = 0.0  # behind the last one; 0: none has failed
-        self._retry_at = self._wanted_at = 0.0
+        self._failed_at = self._wanted_at = 0.0
 
     def may_begin(self, now: float) -> bool:
         """A state is needed; whether to try."""
         self._wanted_at = now
-        if now < self._retry_at and self.free_bytes <= _MORE_FREE * self._free_then:
+        since = now - self._failed_at
+        if since >= _SETTLED_SECONDS:
+            self._free_least = min(self._free_least, self.free_bytes)
+        if since < self._pause and self.free_bytes <= _MORE_FREE * self._free_least:
             return False
-        self._free_then = self.free_bytes
+        self._free_least = self.free_bytes
         return True
 
     def failed(self, now: float) -> None:
         self._pause = min(2 * self._pause or PAUSE_SECONDS, PAUSE_SECONDS_MAX)
-        self._retry_at, self._wanted_at = now + self._pause, now
+        self._failed_at = self._wanted_at = now
 
     def is_lacking(self, now: float, *, is_taking: bool) -> bool:
         """Whether a state did not fit, and one is still needed."""
