@@ -323,7 +323,7 @@ def _die(config: NodeConfig, error: BaseException) -> None:
     """Going on could break a promise: stop at once, nothing more is acknowledged."""
     if isinstance(error, OSError):  # the log's disk: nothing else here fails for good
         reason = f"the log cannot be written: {error.strerror or error}"
-    elif isinstance(error, ShelfError):
+    elif isinstance(error, LogError | ShelfError):
         reason = str(error)
     elif isinstance(error, MemberRemoved):
         refuse(f"racos: {config.name}: stopped: {error}")

@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import shutil
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
 
 import grpc.aio
 import pytest
@@ -215,27 +216,49 @@ async def test_a_node_that_is_left_nothing_ends_and_starts_again_with_space() ->
     print("\n".join(lines))
 
 
-async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does() -> None:
-    """On an empty directory, where all of it rests on the same record of the log."""
-    victim, others, keys = "n3", ("n1", "n2"), 8000
+STATE_KEYS = 8000
+
+
+@contextlib.asynccontextmanager
+async def without_room_for_the_state(*, is_wiped: bool) -> AsyncIterator[SmallDiskCluster]:
+    """n3 runs, is far behind, and has tried to take the state."""
     flags = (f"--segment-bytes={MIB}", f"--history-bytes={MIB}")
-    with SmallDiskCluster(3, {victim: 2 * DISK_BYTES}, flags) as cluster:
-        disk, logged = cluster.disk(victim), cluster.log_path(victim).read_text
-        await kill(cluster, [victim])
+    with SmallDiskCluster(3, {"n3": 2 * DISK_BYTES}, flags) as cluster:
         async with Client("n1", cluster.endpoint("n1"), []) as client:
-            for first in range(0, keys, 100):
+            for first in range(0, STATE_KEYS, 100):
                 puts = [{"key": b"%d" % (first + key), "value": bytes(1000)} for key in range(100)]
                 request = pb.TxnRequest(success=[{"request_put": put} for put in puts])
                 await client.kv.Txn(request, timeout=PATIENCE)
-        await until(
-            "history is forgotten",
-            lambda: all(cluster.figure(name, "racos_log_floor") for name in others),
-        )
-        for each in disk.inside.iterdir():
+                if first == 0:
+                    await kill(cluster, ["n3"])
+                    missed = cluster.figure("n1", "etcd_server_proposals_applied_total") + 6
+        floor = partial(cluster.figure, metric="racos_log_floor")
+        await until("history is forgotten", lambda: min(floor("n1"), floor("n2")) > missed)
+        for each in cluster.disk("n3").inside.iterdir() if is_wiped else ():
             shutil.rmtree(each) if each.is_dir() else each.unlink()
-        disk.fill(but_bytes=6 * MIB)
-        cluster.start(victim)
-        await until("no room", lambda: cluster.figure(victim, "racos_state_lacks_room") == 1)
+        cluster.disk("n3").fill(but_bytes=6 * MIB)
+        cluster.start("n3")
+        await until("no room", lambda: cluster.figure("n3", "racos_state_lacks_room") == 1)
+        yield cluster
+
+
+async def test_a_log_that_is_found_damaged_when_the_state_has_come_is_told_in_one_line() -> None:
+    async with without_room_for_the_state(is_wiped=False) as cluster:
+        with max(cluster.disk("n3").inside.glob("log/*.log")).open("r+b") as segment:
+            segment.seek(20)
+            segment.write(b"rot")
+        cluster.disk("n3").give_back()
+        await until("the end", lambda: cluster.state("n3") is State.GONE)
+        assert cluster.last_log_line("n3").endswith(".log: segment header damaged")
+        assert "Traceback" not in cluster.log_path("n3").read_text()
+        await restart(cluster, ["n3"])
+
+
+async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does() -> None:
+    """On an empty directory, where all of it rests on the same record of the log."""
+    victim = "n3"
+    async with without_room_for_the_state(is_wiped=True) as cluster:
+        disk, logged = cluster.disk(victim), cluster.log_path(victim).read_text
         assert not (disk.inside / "index.new").exists()
         assert "state.taken" not in logged()
         pid = cluster.pid(victim)
@@ -244,7 +267,7 @@ async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does
         await asyncio.to_thread(cluster.wait_ready, names=[victim])
         async with Client(victim, cluster.endpoint(victim), []) as client:
             everything = pb.RangeRequest(key=ALL, range_end=ALL, count_only=True)
-            assert (await client.kv.Range(everything, timeout=PATIENCE)).count == keys
+            assert (await client.kv.Range(everything, timeout=PATIENCE)).count == STATE_KEYS
         assert (cluster.pid(victim), cluster.figure(victim, "racos_state_lacks_room")) == (pid, 0)
         assert "state.wrong" not in logged()
 
