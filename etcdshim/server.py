@@ -6,7 +6,6 @@ The only module of the shim that knows the node.
 from __future__ import annotations
 
 import asyncio
-import errno
 import logging
 import os
 import signal
@@ -79,6 +78,7 @@ from racos.node.node import Node
 from racos.node.settings.config import ConfigError, NodeConfig
 from racos.node.settings.flags import parse_seconds
 from racos.node.settings.identity import identify
+from racos.storage.ballast import NO_SPACE
 from racos.storage.descriptors import TooFew, for_clients, raise_limit
 from racos.storage.disk import Disk, OsDisk
 from racos.storage.identity import IdentityError
@@ -92,7 +92,6 @@ READY_SECONDS = 1.0  # after which one that is not ready says so, again and agai
 RETRY_SECONDS = 0.2
 FINISH_SECONDS = 1.0  # at the end, for calls that are under way
 PROTOCOLS = ("h2", "http/1.1")  # under TLS, for clients to choose from
-_DISK_IS_FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
 class NodeBackend:
@@ -278,7 +277,7 @@ def run(
         return _refuse(config, "interrupted before it began to serve")
     except OSError as error:
         # A write that fails does not know its file.
-        place = error.filename or (config.data_dir if error.errno in _DISK_IS_FULL else None)
+        place = error.filename or (config.data_dir if error.errno in NO_SPACE else None)
         where = "" if place is None else f"{place}: "
         return _refuse(config, f"{where}{error.strerror or error}")
     except BaseExceptionGroup as group:

@@ -14,6 +14,7 @@ from pathlib import Path
 from rocksdict import AccessType, Rdict
 
 from racos.errors import ShelfError
+from racos.storage.ballast import NO_SPACE
 from racos.storage.index import (
     DAMAGED,
     OWNER,
@@ -34,7 +35,8 @@ class FrozenIndex:
     """What the files of an index hold. Every block is checked when it is read."""
 
     def __init__(self, directory: Path) -> None:
-        """ShelfError if it cannot be opened, or a node has found it damaged."""
+        """ShelfError if it cannot be opened, or a node has found it damaged. OSError if there is no
+        room for temporary files, which says nothing about it."""
         self.directory = directory
         damaged = directory / DAMAGED
         if damaged.exists():
@@ -43,12 +45,14 @@ class FrozenIndex:
         try:
             for path in directory.iterdir():
                 if path.name == _WRITTEN:
-                    shutil.copyfile(path, self._links / path.name)
+                    _copy(path, self._links)
                 else:
                     (self._links / path.name).symlink_to(path.absolute())
             self._db = Rdict(str(self._links), index_options(), access_type=AccessType.read_only())
         except Exception as error:  # the library has one type for all that goes wrong
             shutil.rmtree(self._links)
+            if isinstance(error, OSError) and error.errno in NO_SPACE:
+                raise
             raise ShelfError(f"{directory}: index cannot be opened: {self._text(error)}") from None
 
         self._ahead: Changes = {}  # of a long step that a start would finish
@@ -99,4 +103,13 @@ def thaw(directory: Path, target: Path) -> None:
         if path.suffix in _NEVER_CHANGED:
             (target / path.name).symlink_to(path.absolute())
         elif path.is_file():
-            shutil.copyfile(path, target / path.name)
+            _copy(path, target)
+
+
+def _copy(file: Path, folder: Path) -> None:
+    try:
+        shutil.copyfile(file, folder / file.name)
+    except OSError as error:
+        if error.errno in NO_SPACE:  # it names the file that was read, maybe of another disk
+            raise OSError(error.errno, error.strerror, str(folder)) from None
+        raise

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import random
+import shutil
 import tracemalloc
 from collections.abc import Iterator
 from itertools import zip_longest
@@ -17,7 +19,7 @@ from racos.mvcc.shelf import KEYS_END, MemoryShelf, Shelf, Snapshot
 from racos.mvcc.store import Store
 from racos.storage import index as index_module
 from racos.storage import longstep
-from racos.storage.frozen import FrozenIndex
+from racos.storage.frozen import FrozenIndex, thaw
 from racos.storage.index import Index, erase
 
 
@@ -432,3 +434,17 @@ def test_an_index_found_damaged_is_not_trusted_again_until_it_is_erased(tmp_path
     index = open_index(directory)
     assert contents(index) == []
     index.close()
+
+
+@pytest.mark.parametrize("how", ["read", "thawed"])
+def test_a_full_disk_elsewhere_is_no_damage_of_an_index(tmp_path, monkeypatch, how):
+    place = tmp_path / "index"
+    open_index(place).close()
+
+    def full(source, _target):
+        raise OSError(errno.ENOSPC, "No space left on device", str(source))
+
+    monkeypatch.setattr(shutil, "copyfile", full)
+    with pytest.raises(OSError, match="No space left") as refused:
+        FrozenIndex(place) if how == "read" else thaw(place, tmp_path / "copy")
+    assert not Path(refused.value.filename).is_relative_to(place)
