@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from cluster.spec import free_ports
 from racos.transport.asking import ask
 from racos.transport.frame import Buffer, Decoder, encode
 from racos.transport.handshake import Refused, Self, parse_url
@@ -25,14 +26,6 @@ from tests.timing import assert_time
 CLUSTER = 0xC1
 MEMBERS = (0xA1, 0xA2, 0xA3)
 RESTORED = Self(CLUSTER, 1, MEMBERS[:2], origin=lambda _theirs: 7)
-
-
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
 
 
 class Node:
@@ -438,7 +431,7 @@ async def test_who_has_an_origin_takes_no_other(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("origin", [0, 7])
 async def test_a_peer_that_has_moved_tells_where_it_is(cluster: Cluster, origin: int) -> None:
-    old, new = free_ports(2), free_ports(1)[0]
+    *old, new = free_ports(3)
     told = []
     first = await cluster.add(Node(0, old, origin=origin, on_urls=lambda *what: told.append(what)))
     moved = Node(1, [old[0], new], origin=origin, advertise=[f"http://127.0.0.1:{new}"])
