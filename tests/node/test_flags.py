@@ -252,11 +252,15 @@ class TestFlagsWithoutEffect:
             "--grpc-keepalive-timeout=20s",
             "--max-concurrent-streams=0",
             "--proxy=off",
+            "--metrics=basic",
             "--force-new-cluster=f",
         ],
     )
     def test_what_happens_anyway_needs_no_warning(self, flag: str) -> None:
         assert read(flag) == NodeConfig()
+
+    def test_extensive_metrics_need_none_either(self) -> None:
+        assert read("--metrics=extensive") == NodeConfig(times_calls=True)
 
     @pytest.mark.parametrize(
         "flag",

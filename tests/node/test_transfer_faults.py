@@ -1,5 +1,6 @@
 """A state that comes to a disk without room for it, or to one that spoils it."""
 
+import contextlib
 import time
 from itertools import pairwise
 
@@ -9,6 +10,7 @@ from racos.errors import ShelfError, ShelfFull
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.log.index_step import IndexStep
 from racos.node.peers.state_room import PAUSE_SECONDS, PAUSE_SECONDS_MAX, WANTED_SECONDS, StateRoom
+from racos.node.peers.state_transfer import AVOID_SECONDS
 from racos.storage.index import Index
 from tests.node.site import Site
 from tests.node.test_transfer import pair
@@ -110,11 +112,23 @@ def test_a_damaged_one_is_taken_anew(monkeypatch):
     assert two.run(6.0)
 
 
-def test_one_that_is_not_needed_any_more_gives_its_space_back(monkeypatch):
+def test_the_sender_is_not_avoided_for_this_disk(monkeypatch):
+    two = faulty(monkeypatch, "full")
+    two.run(AVOID_SECONDS / 2)
+    two.receiver.room.free_bytes = 2000
+    two.run(AVOID_SECONDS / 4)
+    assert len(two.attempts) == 2
+
+
+@pytest.mark.parametrize("why", ["it has caught up", "it ends"])
+def test_one_that_is_not_needed_any_more_gives_its_space_back(monkeypatch, why):
     two = faulty(monkeypatch, "")
     two.lost = lambda _message: len(two.chunks) >= 2
     two.run(1.0)
-    two.receiver.tick(two.now, 40)
+    if why == "it ends":
+        two.receiver.close()
+    else:
+        two.receiver.tick(two.now, 40)
     assert two.attempts[0].is_discarded
 
 
@@ -174,19 +188,32 @@ def test_a_step_is_not_durable_while_there_is_no_space_to_flush_it(tmp_path, seq
     assert not index.directory.exists()
 
 
+class Failing:
+    """A database, one of whose methods fails."""
+
+    def __init__(self, database, method, text):
+        self.database, self.method, self.text = database, method, text
+
+    def __getattr__(self, name):
+        return self.refuse if name == self.method else getattr(self.database, name)
+
+    def refuse(self, *_):
+        raise OSError(self.text)  # the library has one type for all that goes wrong
+
+
+def test_an_index_that_cannot_be_closed_is_discarded_all_the_same(tmp_path):
+    index = Index(tmp_path / "index", member_id=1, cluster_id=1)
+    failing = index._db = Failing(index._db, "close", "Corruption: block checksum mismatch")
+    index.discard()
+    assert not index.directory.exists()
+    with contextlib.suppress(Exception):  # its files are gone
+        failing.database.close()
+
+
 @pytest.mark.parametrize("failing", ["write", "flush"])
 def test_an_index_knows_that_it_lacks_space(tmp_path, failing):
     log, index = Site().log, Index(tmp_path / "index", member_id=1, cluster_id=1)
-    database = index._db
-
-    class Full:
-        def __getattr__(self, name):
-            return refuse if name == failing else getattr(database, name)
-
-    def refuse(*_):
-        raise Exception("IO error: No space left on device")
-
-    index._db = Full()
+    index._db = Failing(index._db, failing, "IO error: No space left on device")
     index.put(b"k", b"v")
     index.commit(0)
     step, end = IndexStep(index, log, 0), time.monotonic() + 30
@@ -194,4 +221,8 @@ def test_an_index_knows_that_it_lacks_space(tmp_path, failing):
         assert not step.is_durable()
         assert time.monotonic() < end
     assert not any(step.is_durable() for _ in range(1000))
+    if failing == "write":  # a flush is tried again only after seconds
+        index._db = index._db.database
+        index.durable(0)
+        assert not index.lacks_space
     index.discard()
