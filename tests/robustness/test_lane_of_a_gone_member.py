@@ -21,6 +21,8 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 SMALL_PUTS = Mix(0.1, 0, 0, sizes=(32,))
 W = 128  # rounds until a change is in force, and one more
 VOTED_ONE = 'racos_agreement_total{kind="voted_one"}'
+VOTED_ZERO = 'racos_agreement_total{kind="voted_zero"}'
+_READ_SECONDS = 0.1  # between readings, which take the node's time
 
 
 @pytest.fixture
@@ -35,30 +37,38 @@ class Meter:
     """Rounds, and slots that had to be voted null, between two readings at one node."""
 
     def __init__(self, cluster: LocalCluster, name: str) -> None:
+        self.longest = 0.0  # seconds, of any wait
         self._cluster = cluster
         self._name = name
 
-    def _read(self) -> tuple[float, float]:
-        slots = self._cluster.figure(self._name, "etcd_server_proposals_committed_total")
-        nulls = self._cluster.figure(self._name, 'racos_agreement_total{kind="voted_zero"}')
-        assert slots is not None
-        assert nulls is not None
-        return slots / len(self._cluster.names), nulls
+    def _figure(self, metric: str) -> float:
+        found = self._cluster.figure(self._name, metric)
+        assert found is not None
+        return found
+
+    def _rounds(self) -> float:
+        return self._figure("etcd_server_proposals_committed_total") / len(self._cluster.names)
 
     async def pass_rounds(self, count: float) -> tuple[float, float]:
-        """Wait for so many more rounds; (rounds, nulls) meanwhile."""
-        first = self._read()
-        await wait_until(lambda: self._read()[0] >= first[0] + count)
-        last = self._read()
-        return last[0] - first[0], last[1] - first[1]
+        """Wait for so many more rounds; (rounds, nulls) meanwhile. A standstill fails at once;
+        slow rounds may be the machine's doing."""
+        began = time.monotonic()
+        first = last = self._rounds()
+        nulls = self._figure(VOTED_ZERO)
+        while last < first + count:
+            await asyncio.sleep(_READ_SECONDS)
+            await wait_until(lambda last=last: self._rounds() > last, f"a round behind {last:.0f}")
+            last = await asyncio.to_thread(self._rounds)
+        self.longest = max(self.longest, time.monotonic() - began)
+        return last - first, self._figure(VOTED_ZERO) - nulls
 
 
-async def wait_until(holds: Callable[[], bool]) -> None:
+async def wait_until(holds: Callable[[], bool], what: str) -> None:
     def poll() -> None:
         deadline = time.monotonic() + PATIENCE
         while not holds():
-            assert time.monotonic() < deadline, "it does not come about"
-            time.sleep(0.02)
+            assert time.monotonic() < deadline, f"it does not come about: {what}"
+            time.sleep(_READ_SECONDS)
 
     await asyncio.to_thread(poll)
 
@@ -84,7 +94,7 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
         rounds, nulls = await meter.pass_rounds(20)
         told = f"dead, its lane on: {nulls:.0f} slots voted null in {rounds:.0f} rounds"
         assert nulls > 0
-        await wait_until(lambda: cluster.lanes_off() == {victim})
+        await wait_until(lambda: cluster.lanes_off() == {victim}, "its lane is off")
         assert await asyncio.to_thread(lane_column, cluster, capsys) == {
             "n1": "on",
             victim: "off",
@@ -100,7 +110,7 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
         assert voted <= rounds / 4, "likewise: nobody needs the dead member's word"
         await restart(cluster, [victim])
         ready = time.monotonic_ns()
-        await wait_until(lambda: cluster.lanes_off() == set())
+        await wait_until(lambda: cluster.lanes_off() == set(), "all lanes are on")
         await load.more_puts(10, cluster.names, PATIENCE)
         gap = load.gap_ms(since=killed)
         print(f"longest gap {gap:.0f} ms")
@@ -108,6 +118,7 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
     print(f"a call at {victim} ended {(first - ready) / 1e6:.0f} ms after it was ready")
     await assert_sound(cluster, load.operations)
     assert_time(gap, GAP_MS_MAX, "longest gap, ms")
+    assert_time(meter.longest, PATIENCE, "longest wait for rounds, s")
 
 
 async def test_a_member_without_a_veto_steps_in_for_one_that_dies_amid_its_writes(
@@ -117,11 +128,13 @@ async def test_a_member_without_a_veto_steps_in_for_one_that_dies_amid_its_write
     async with Load(endpoints(cluster), mix=Mix(0.1, 0, 0, sizes=(32, 20_000))) as load:
         await load.more_puts(10, cluster.names, PATIENCE)
         await kill(cluster, ["n3"])
-        await wait_until(lambda: cluster.lanes_off() == {"n3"})
-        await Meter(cluster, "n1").pass_rounds(W + 20)
+        await wait_until(lambda: cluster.lanes_off() == {"n3"}, "its lane is off")
+        meter = Meter(cluster, "n1")
+        await meter.pass_rounds(W + 20)
         await kill(cluster, ["n1"])
         await restart(cluster, ["n3"])
         await load.more_puts(10, ["n2", "n3"], PATIENCE)
         await restart(cluster, ["n1"])
         await load.more_puts(10, cluster.names, PATIENCE)
     await assert_sound(cluster, load.operations)
+    assert_time(meter.longest, PATIENCE, "wait for rounds, s")
