@@ -6,10 +6,9 @@ Collected when somebody asks, never on the way of a request.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client import CollectorRegistry, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
@@ -18,13 +17,10 @@ from racos.node.integrity.memory_loss import Progress
 from racos.node.integrity.scrubber import ScrubStatistics
 from racos.node.log.cleaner import SpaceStatistics
 from racos.node.monitoring.etcd_metrics import EtcdCollector
+from racos.node.monitoring.exposition import text_of
 from racos.node.monitoring.statistics import Statistics
 from racos.node.node import Node
 
-# Counters whose names have no `_total` in etcd; the library adds it to all.
-_BARE = (b"etcd_server_health_success", b"etcd_server_health_failures")
-# Where etcd writes 1, the library writes 1.0, and scripts that were made for etcd compare the text.
-_WHOLE = re.compile(rb"^((?:etcd|grpc|os|process)_.*)\.0$", re.MULTILINE)
 _OLDER_CODES_MAX = 10_000  # counted: each is read from the index
 
 
@@ -250,7 +246,4 @@ class Metrics:
         self._registry.register(collector)
 
     def render(self) -> bytes:
-        text = generate_latest(self._registry)
-        for name in _BARE:
-            text = text.replace(name + b"_total", name)
-        return _WHOLE.sub(rb"\1", text)
+        return text_of(self._registry.collect())
