@@ -146,6 +146,14 @@ def test_without_more_room_it_is_tried_ever_more_rarely():
     assert not room.is_lacking(now + WANTED_SECONDS, is_taking=False)
 
 
+def test_a_later_need_knows_nothing_of_an_earlier_lack():
+    room = StateRoom()
+    assert room.may_begin(0)
+    room.failed(0)
+    assert room.may_begin(WANTED_SECONDS)
+    assert not room.is_lacking(WANTED_SECONDS, is_taking=True)
+
+
 @pytest.mark.parametrize(
     ("free", "tried"),
     [

@@ -25,6 +25,8 @@ class StateRoom:
 
     def may_begin(self, now: float) -> bool:
         """A state is needed; whether to try."""
+        if now - self._wanted_at >= WANTED_SECONDS:
+            self._pause = 0.0  # the need that failed has passed; this is another
         self._wanted_at = now
         since = now - self._failed_at
         if since >= _SETTLED_SECONDS:
