@@ -177,7 +177,8 @@ def test_a_restore_onto_a_full_disk_says_so_and_leaves_nothing(node, volume, tmp
     (volume.inside / "lost+found").mkdir()
     (volume.inside / "lost+found" / "x").write_bytes(bytes(volume.free_bytes() - len(VALUE) // 2))
     done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
-    assert (done.returncode, done.stderr) == (1, b"racos: No space left on device\n")
+    assert done.stderr.decode() == f"racos: {tmp_path / 'volume'}: No space left on device\n"
+    assert done.returncode == 1
     assert os.listdir(volume.inside) == ["lost+found"]
 
 
