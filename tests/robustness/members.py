@@ -46,7 +46,11 @@ class Logs:
             lines = text.decode(errors="replace")
             self.states_taken += len(_TAKEN.findall(lines))
             self.states_proven += len(_PROVEN.findall(lines))
-            yield from (f"{name} logged: {line}" for line in _BAD.findall(lines))
+            yield from (f"{name} logged: {line}" for line in bad_lines(lines))
+
+
+def bad_lines(log: str) -> list[str]:
+    return _BAD.findall(log)
 
 
 async def alarms(clients: Mapping[str, Client]) -> list[str]:

@@ -74,10 +74,14 @@ class SmallDiskCluster(LocalCluster):
         self._disks: dict[str, Tmpfs] = {}
         try:
             for name, size in small.items():
-                self._disks[name] = Tmpfs(self.directory / name, size)
+                self.give_disk(name, size)
         except OSError as error:
             self.close()
             pytest.skip(str(error))
+
+    def give_disk(self, name: str, size: int) -> None:
+        """Before that node is started."""
+        self._disks[name] = Tmpfs(self.directory / name, size)
 
     def disk(self, name: str) -> Tmpfs:
         return self._disks[name]
