@@ -8,9 +8,12 @@ it is not. Assert first what may never be wrong, then the time.
 from __future__ import annotations
 
 import fcntl
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+
+_STILL_SECONDS = 2.0  # without any operation: no busy machine explains that
 
 
 class TooLong(AssertionError):
@@ -28,6 +31,20 @@ def assert_answered(counts: Iterable[int]) -> None:
     if 0 in (found := list(counts)):
         raise TooLong(f"no answer within a window: {found}")
     assert found
+
+
+def assert_count(ends: Mapping[str, Sequence[float]], wanted: int, what: str) -> None:
+    """At the end of a wait for so many operations at each place; `ends` are their monotonic times.
+    Too few are a matter of time only while they still come."""
+    now = time.monotonic()
+    short = {place: len(times) for place, times in ends.items() if len(times) < wanted}
+    told = f"{what}: {short} of {wanted}"
+    for place in short:
+        assert any(now - end < _STILL_SECONDS for end in ends[place]), (
+            f"{told}; {place} stands still"
+        )
+    if short:
+        raise TooLong(told)
 
 
 @contextmanager

@@ -23,6 +23,7 @@ from bench.load import Load, Window
 from bench.workload import PUT_PATH, Call, WrongAnswer, framed, message
 from etcdshim.pb import kv_pb2, rpc_pb2
 from tests.robustness.client import Client
+from tests.timing import assert_count
 
 KEYS = 2000
 # Sizes in bytes, by the last two digits of a write's number: 1 in 25 is coded.
@@ -124,13 +125,14 @@ class Bulk:
     async def more(self, count: int, timeout: float) -> None:
         """Waits for so many further acknowledged writes."""
         assert self._task is not None
-        wanted = len(self._puts.times) + count
-        async with asyncio.timeout(timeout):
-            while len(self._puts.times) < wanted:
-                if self._task.done():
-                    await self._task
-                    raise AssertionError("the load ended by itself")
-                await asyncio.sleep(0.01)
+        times, deadline = self._puts.times, time.monotonic() + timeout
+        first = len(times)
+        while len(times) < first + count and time.monotonic() < deadline:
+            if self._task.done():
+                await self._task
+                raise AssertionError("the load ended by itself")
+            await asyncio.sleep(0.01)
+        assert_count({"the cluster": times[first:]}, count, f"writes within {timeout:g} s")
 
 
 class Seen:

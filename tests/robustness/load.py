@@ -10,15 +10,15 @@ import asyncio
 import itertools
 import random
 import time
-from collections import Counter
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from types import TracebackType
 from typing import NamedTuple, Self
 
 from bench.users import Tokens
 from tests.robustness.client import NO_TOKENS, Client
 from tests.robustness.history import Kind, Operation, Outcome, new_value
+from tests.timing import TooLong, assert_count
 
 GAP_MS_MAX = 500.0  # what clients of the other nodes may notice of a fault
 PATIENCE = 20.0  # seconds for what takes one on an idle machine
@@ -83,7 +83,10 @@ class Load:
     ) -> None:
         """Calls under way are finished (they have deadlines) and recorded."""
         self._stopping.set()
-        await self._stack.__aexit__(kind, error, traceback)
+        if isinstance(error, TooLong):
+            await self._stack.aclose()  # the task group would wrap it
+        else:
+            await self._stack.__aexit__(kind, error, traceback)
 
     async def _work(self, client: Client, number: int) -> None:
         draw = random.Random(1000 * self._seed + number)
@@ -124,16 +127,19 @@ class Load:
     async def _more(self, kind: Kind, count: int, members: Sequence[str], timeout: float) -> None:
         first = len(self.operations)
 
-        def done() -> bool:
-            good = Counter(
-                each.member
-                for each in self.operations[first:]
-                if each.kind is kind and each.outcome is Outcome.OK
-            )
-            return all(good[member] >= count for member in members)
+        def good(member: str) -> list[Operation]:
+            wanted = member, kind, Outcome.OK
+            later = self.operations[first:]
+            return [each for each in later if (each.member, each.kind, each.outcome) == wanted]
 
-        async with asyncio.timeout(timeout), self._progress:
-            await self._progress.wait_for(done)
+        def lacking() -> list[str]:
+            return [member for member in members if len(good(member)) < count]
+
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout), self._progress:
+                await self._progress.wait_for(lambda: not lacking())
+        ends = {member: [each.end / 1e9 for each in good(member)] for member in lacking()}
+        assert_count(ends, count, f"{kind.value}s within {timeout:g} s")
 
     def gap_ms(self, since: int, upto: int | None = None) -> float:
         """Longest time without an acknowledged put from one moment (monotonic ns) to another, or

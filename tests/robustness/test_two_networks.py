@@ -12,7 +12,7 @@ import pytest
 from tests.robustness.client import Client
 from tests.robustness.history import Operation, Outcome
 from tests.robustness.networks import NetworkedCluster
-from tests.timing import assert_time
+from tests.timing import TooLong, assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -58,7 +58,8 @@ async def gaps(networks: int, cuts: Sequence[int]) -> dict[int, float]:
             await client.__aexit__(None, None, None)
     found = dict.fromkeys(SIZES, 0.0)
     for size, client in clients:
-        assert len(client.operations) > 10
+        if len(client.operations) <= 10:
+            raise TooLong(f"only {len(client.operations)} calls of a client")
         found[size] = max(found[size], longest_gap(client.operations))
     return found
 
