@@ -1,4 +1,4 @@
-"""What every process that runs tests needs: its own ports, signals that work, and quiet."""
+"""What each process that runs tests needs: own ports, signals that work, quiet, quick nodes."""
 
 from __future__ import annotations
 
@@ -10,9 +10,13 @@ import socket
 import pytest
 
 from cluster.spec import PORTS_VARIABLE, port_range
+from tests import forks
+from tests.robustness.campaign import amount
 from tests.timing import machine
 
 FIXED_PORTS_START = 23790  # the members in tests/data expect each other from there on
+# They are about starting and finding processes, or about what these cost.
+NEVER_FORKED = ("tests/cluster/", "tests/bench/", "tests/docs/")
 
 worker = os.environ.get("PYTEST_XDIST_WORKER", "")
 if worker and PORTS_VARIABLE not in os.environ:
@@ -40,6 +44,15 @@ def pytest_collection_finish():
     a test that is a client would take for the cluster's silence."""
     gc.collect()
     gc.freeze()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    forks.use(forks=amount(not item.nodeid.startswith(NEVER_FORKED), False))
+
+
+def pytest_unconfigure():
+    forks.close()
 
 
 @pytest.fixture(autouse=bool(worker))
