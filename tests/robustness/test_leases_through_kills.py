@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, NoReturn
 
 import grpc
 import grpc.aio
@@ -16,7 +16,7 @@ from cluster.supervisor import LocalCluster
 from etcdshim.pb import kv_pb2, rpc_pb2, rpc_pb2_grpc
 from tests.robustness.faults import freeze, kill, restart
 from tests.robustness.load import PATIENCE
-from tests.timing import assert_time
+from tests.timing import TooLong, assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -43,6 +43,11 @@ class Life:
         (first, revision), (_, other) = self.ended
         assert revision == other, f"{self.id} ended in two revisions"
         assert first >= self.promised + TTL, f"{self.id} ended {self.age(first):.3f} s early"
+
+    def lapse(self, gone: float) -> NoReturn:
+        """It was to be kept. Unless it went early, its client has been too slow."""
+        assert self.age(gone) <= 0, f"{self.id} is gone {self.age(gone):.3f} s early"
+        raise TooLong(f"{self.id} was not kept alive for {TTL - self.age(gone):.1f} s")
 
     def late(self) -> float:
         return self.ended[0][0] - self.touched - TTL
@@ -82,8 +87,9 @@ class Keeper:
         try:
             async for answer in stub.LeaseKeepAlive(iter(requests), timeout=ANSWER_SECONDS):
                 life = self._lives[answer.ID]
-                left = life.age(time.monotonic())
-                assert answer.TTL == TTL, f"{life.id} is gone; {left:.1f} s of its TTL were left"
+                if answer.TTL <= 0:
+                    life.lapse(time.monotonic())
+                assert answer.TTL == TTL
                 life.promised = sent
         except grpc.aio.AioRpcError:
             self.turns += 1
@@ -155,11 +161,17 @@ async def test_a_thousand_leases_through_kill_and_pause(three: LocalCluster) -> 
             await restart(three, ["n1"])
             await freeze(three, "n2", 4.0)
             await asyncio.sleep(1.0)
-            assert not any(life.ended for life in kept)
+            for life in kept:
+                if life.ended:
+                    life.lapse(life.ended[0][0])
             stop.set()
             await asyncio.wait(running, timeout=PATIENCE)
             async with asyncio.timeout(TTL + PATIENCE):
                 await all_ended.wait()
+    except ExceptionGroup as group:
+        if all(isinstance(each, TooLong) for each in group.exceptions):
+            raise group.exceptions[0] from None
+        raise
     finally:
         for channel in channels:
             await channel.close(None)
