@@ -5,16 +5,14 @@ Asked by lines of JSON on its input, until that ends; answers each with a number
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import json
 import os
 import runpy
-import signal
 import sys
 import time
 
-_PR_SET_PDEATHSIG = 1
+from cluster.leash import end_with
 
 
 def serve() -> dict:
@@ -31,9 +29,7 @@ def serve() -> dict:
 
 def become(node: dict, parent: int) -> None:
     """As `Process.start` would have made it."""
-    assert ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) == 0
-    if os.getppid() != parent:
-        sys.exit("the parent is gone")
+    end_with(parent)
     os.setsid()
     nothing = os.open(os.devnull, os.O_RDONLY)
     log = os.open(node["log"], os.O_WRONLY | os.O_APPEND)

@@ -127,19 +127,19 @@ class Load:
     async def _more(self, kind: Kind, count: int, members: Sequence[str], timeout: float) -> None:
         first = len(self.operations)
 
-        def good(member: str) -> list[Operation]:
-            wanted = member, kind, Outcome.OK
-            later = self.operations[first:]
-            return [each for each in later if (each.member, each.kind, each.outcome) == wanted]
-
-        def lacking() -> list[str]:
-            return [member for member in members if len(good(member)) < count]
+        def ends() -> dict[str, list[float]]:
+            found: dict[str, list[float]] = {member: [] for member in members}
+            for each in self.operations[first:]:
+                if each.kind is kind and each.outcome is Outcome.OK and each.member in found:
+                    found[each.member].append(each.end / 1e9)
+            return found
 
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout), self._progress:
-                await self._progress.wait_for(lambda: not lacking())
-        ends = {member: [each.end / 1e9 for each in good(member)] for member in lacking()}
-        assert_count(ends, count, f"{kind.value}s within {timeout:g} s")
+                await self._progress.wait_for(
+                    lambda: all(len(times) >= count for times in ends().values())
+                )
+        assert_count(ends(), count, f"{kind.value}s within {timeout:g} s")
 
     def gap_ms(self, since: int, upto: int | None = None) -> float:
         """Longest time without an acknowledged put from one moment (monotonic ns) to another, or

@@ -10,6 +10,7 @@ import pytest
 
 from cluster.commands import run
 from cluster.supervisor import LocalCluster
+from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
 from tests.robustness.faults import kill, restart
 from tests.robustness.load import GAP_MS_MAX, PATIENCE, Load, Mix
@@ -52,25 +53,20 @@ class Meter:
     async def pass_rounds(self, count: float) -> tuple[float, float]:
         """Wait for so many more rounds; (rounds, nulls) meanwhile. A standstill fails at once;
         slow rounds may be the machine's doing."""
-        began = time.monotonic()
+        began = moved = time.monotonic()
         first = last = self._rounds()
         nulls = self._figure(VOTED_ZERO)
         while last < first + count:
             await asyncio.sleep(_READ_SECONDS)
-            await wait_until(lambda last=last: self._rounds() > last, f"a round behind {last:.0f}")
-            last = await asyncio.to_thread(self._rounds)
+            if (rounds := await asyncio.to_thread(self._rounds)) > last:
+                last, moved = rounds, time.monotonic()
+            assert time.monotonic() < moved + PATIENCE, f"no round comes behind {last:.0f}"
         self.longest = max(self.longest, time.monotonic() - began)
         return last - first, self._figure(VOTED_ZERO) - nulls
 
 
-async def wait_until(holds: Callable[[], bool], what: str) -> None:
-    def poll() -> None:
-        deadline = time.monotonic() + PATIENCE
-        while not holds():
-            assert time.monotonic() < deadline, f"it does not come about: {what}"
-            time.sleep(_READ_SECONDS)
-
-    await asyncio.to_thread(poll)
+async def until(holds: Callable[[], bool], what: str) -> None:
+    await asyncio.to_thread(wait_until, holds, what, PATIENCE)
 
 
 def lane_column(cluster: LocalCluster, capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
@@ -94,7 +90,7 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
         rounds, nulls = await meter.pass_rounds(20)
         told = f"dead, its lane on: {nulls:.0f} slots voted null in {rounds:.0f} rounds"
         assert nulls > 0
-        await wait_until(lambda: cluster.lanes_off() == {victim}, "its lane is off")
+        await until(lambda: cluster.lanes_off() == {victim}, "its lane is off")
         assert await asyncio.to_thread(lane_column, cluster, capsys) == {
             "n1": "on",
             victim: "off",
@@ -110,7 +106,7 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
         assert voted <= rounds / 4, "likewise: nobody needs the dead member's word"
         await restart(cluster, [victim])
         ready = time.monotonic_ns()
-        await wait_until(lambda: cluster.lanes_off() == set(), "all lanes are on")
+        await until(lambda: cluster.lanes_off() == set(), "all lanes are on")
         await load.more_puts(10, cluster.names, PATIENCE)
         gap = load.gap_ms(since=killed)
         print(f"longest gap {gap:.0f} ms")
@@ -128,7 +124,7 @@ async def test_a_member_without_a_veto_steps_in_for_one_that_dies_amid_its_write
     async with Load(endpoints(cluster), mix=Mix(0.1, 0, 0, sizes=(32, 20_000))) as load:
         await load.more_puts(10, cluster.names, PATIENCE)
         await kill(cluster, ["n3"])
-        await wait_until(lambda: cluster.lanes_off() == {"n3"}, "its lane is off")
+        await until(lambda: cluster.lanes_off() == {"n3"}, "its lane is off")
         meter = Meter(cluster, "n1")
         await meter.pass_rounds(W + 20)
         await kill(cluster, ["n1"])
