@@ -1,4 +1,4 @@
-"""What the tests of faults rely on: nodes that are forked, and waits that tell slow from stuck."""
+"""What the tests of faults rely on: forked nodes, and checks that tell slow from wrong."""
 
 import signal
 import subprocess
@@ -12,7 +12,10 @@ from cluster.process import State
 from cluster.supervisor import LocalCluster
 from tests import forks
 from tests.mqtt.processes import wait_until
+from tests.robustness.history import Found, Kind, Operation, Outcome
 from tests.robustness.load import PUTS, Load
+from tests.robustness.test_filled_disks import unexplained
+from tests.robustness.test_leases_through_kills import TTL, Life
 from tests.robustness.verify import endpoints
 from tests.timing import TooLong, assert_count
 
@@ -71,3 +74,28 @@ def test_a_standstill_is_no_matter_of_time(ages):
     with pytest.raises(AssertionError, match="n2 stands still") as failure:
         assert_count({"n1": [now], "n2": [now - age for age in ages]}, 3, "puts")
     assert failure.type is not TooLong
+
+
+@pytest.mark.parametrize(("gone", "kind"), [(TTL - 0.1, AssertionError), (TTL + 0.1, TooLong)])
+def test_nor_is_a_lease_that_went_early(gone, kind):
+    with pytest.raises(AssertionError) as failure:
+        Life(1).lapse(gone)
+    assert failure.type is kind
+
+
+@pytest.mark.parametrize(
+    ("held", "is_wrong"),
+    [("last", False), ("unknown", False), ("older", True), ("refused", True), (None, True)],
+)
+def test_a_lost_write_is_found_on_filled_disks(held, is_wrong):
+    outcomes = {
+        "older": Outcome.OK,
+        "last": Outcome.OK,
+        "refused": Outcome.DEFINITE,
+        "unknown": Outcome.UNKNOWN,
+    }
+    puts = [
+        Operation(Kind.PUT, "k", "n1", 0, outcome=how, tag=tag) for tag, how in outcomes.items()
+    ]
+    contents = {"k": Found(held, 1, 1, 1)} if held else {}
+    assert unexplained(puts, contents) == ["k"] * is_wrong

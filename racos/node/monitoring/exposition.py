@@ -18,7 +18,7 @@ _BARE = {
 }
 # Where etcd writes 1, the library writes 1.0, and scripts that were made for etcd compare the text.
 _OF_ETCD = ("etcd_", "grpc_", "os_", "process_")
-_LINES_KEPT = 4096  # a member has about 500; 1300 with `--metrics=extensive`
+_LINES_KEPT = 4096  # a member has about 500; 1200 with `--metrics=extensive`
 
 
 def text_of(families: Iterable[Metric]) -> bytes:
