@@ -2,7 +2,8 @@
 
 In a plain queue that grows, whoever is first has waited until his deadline. He gives up while he is
 served, and so does the next: the member is busy, and answers nobody. Here, who is too near his
-deadline lets the others go first, and is served if time is left over.
+deadline lets the others go first, and is served if time is left over. And calls under way slow each
+other down: where together they would take too long, fewer begin.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ __all__ = ["Bounds", "Places", "Waiter", "WaitingLine"]
 
 _SPARE: Final = 0.25  # of a call's time is to be left: the client's clock began before ours
 _LONGER: Final = 1.5  # than the one before it a call may take
+_UNDER_WAY: Final = 0.5  # of its time a call is to take once it has begun
+_ROOM_MIN: Final = 0.25  # of the room stays: calls that wait for a peer gain nothing by being few
 
 
 class Waiter:
@@ -90,13 +93,24 @@ class Places:
     """Lets calls begin while those under way weigh less than `room` together. One that takes
     longer than `counted_seconds` goes on, but weighs nothing any more."""
 
-    __slots__ = ("_bounds", "_counted_seconds", "_held_seconds", "_line", "_room", "_waiting_bytes")
+    __slots__ = (
+        "_bounds",
+        "_counted_seconds",
+        "_held_seconds",
+        "_line",
+        "_room",
+        "_room_max",
+        "_taken",
+        "_waiting_bytes",
+    )
 
     def __init__(
         self, room: int, bounds: Bounds | None = None, counted_seconds: float = inf
     ) -> None:
         self._counted_seconds = counted_seconds
-        self._room = room  # that is left
+        self._room_max = room
+        self._room: float = room  # less only while calls wait
+        self._taken = 0
         self._bounds = bounds or Bounds()
         self._line = WaitingLine()
         self._waiting_bytes = 0
@@ -105,7 +119,7 @@ class Places:
     @property
     def is_free(self) -> bool:
         """Whether a call would begin at once."""
-        return self._room > 0
+        return self._taken < self._room
 
     @property
     def waiting(self) -> int:
@@ -118,11 +132,12 @@ class Places:
         """`size_bytes` is what the call keeps in memory while it waits. Raises GrpcError if too
         many wait, or if it has waited too long."""
         loop = asyncio.get_running_loop()
+        patience = inf if deadline is None else deadline - loop.time()
         if self.is_free:
-            self._room -= weight
+            self._taken += weight
         else:
             await self._wait(loop, Waiter(loop, deadline, weight), size_bytes)
-        begun, timer = loop.time(), None
+        begun, taken, timer = loop.time(), self._taken, None
 
         def leave() -> None:
             nonlocal weight
@@ -139,9 +154,15 @@ class Places:
         else:
             self._held_seconds = loop.time() - begun
         finally:
+            self._room = self._fitting(taken, patience)
             if timer is not None:
                 timer.cancel()
             leave()
+
+    def _fitting(self, taken: int, patience: float) -> float:
+        """The room for calls like the last one, which began with so much of it taken."""
+        fitting = taken * _UNDER_WAY * patience / self._held_seconds if self._held_seconds else inf
+        return max(int(min(fitting, self._room_max)), _ROOM_MIN * self._room_max)
 
     async def _wait(self, loop: asyncio.AbstractEventLoop, own: Waiter, size_bytes: int) -> None:
         calls, bytes_max, seconds = self._bounds
@@ -164,10 +185,12 @@ class Places:
                 timer.cancel()
 
     def _leave(self, loop: asyncio.AbstractEventLoop, weight: int) -> None:
-        self._room += weight
+        self._taken -= weight
         now, needed = loop.time(), _LONGER * self._held_seconds
         while self.is_free and (waiter := self._line.wake(now, needed)):
-            self._room -= waiter.weight
+            self._taken += waiter.weight
+        if not self._line:
+            self._room = self._room_max
 
 
 def _time_out(woken: asyncio.Future[None]) -> None:

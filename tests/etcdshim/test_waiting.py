@@ -147,3 +147,70 @@ async def test_who_takes_too_long_to_count_gives_his_room_back_once(time):
     await time.go()
     assert begun == [0, 1, 2]
     await finished(time, calls)
+
+
+class Core:
+    """Calls under way share it; each needs so many of its seconds."""
+
+    def __init__(self, places, seconds):
+        self.places, self.seconds, self.under_way, self.most = places, seconds, 0, 0
+
+    async def serve(self, name, deadline):
+        async with asyncio.timeout_at(deadline), self.places.take(deadline):
+            left = self.seconds
+            self.under_way += 1
+            self.most = max(self.most, self.under_way)
+            try:
+                while left > 0:
+                    await asyncio.sleep(0.125)
+                    left -= 0.125 / self.under_way
+            finally:
+                self.under_way -= 1
+        return name
+
+    async def flood(self, time, patience):
+        """8 calls a second for 50 seconds; how many of the second half are answered."""
+        calls = []
+        for name in range(400):
+            calls.append(asyncio.ensure_future(self.serve(name, time.now + patience)))
+            await time.go(0.125)
+            if name == 200:
+                self.most = 0
+        return len([name for name in await finished(time, calls) if name >= 200])
+
+
+@pytest.mark.parametrize("room", [2, 4])
+@pytest.mark.parametrize("patience", [1.5, 2, 3, 4, 10])
+async def test_calls_that_slow_each_other_down_are_few_enough_to_end_in_time(time, room, patience):
+    core = Core(Places(room), 1)
+    assert await core.flood(time, patience) >= 20
+    assert core.most <= max(patience / 2, 1)
+
+
+async def test_afterwards_there_is_room_for_as_many_as_before(time):
+    places, begun = Places(4), []
+    await Core(places, 1).flood(time, 1.5)
+    calls = [call(places, begun, name) for name in range(5)]
+    await time.go()
+    assert begun == [0, 1, 2, 3]
+    await finished(time, calls)
+
+
+async def test_so_there_is_for_patient_calls_that_wait_behind_hasty_ones(time):
+    core = Core(Places(4), 1)
+    calls = [asyncio.ensure_future(core.serve(0, time.now + 2)) for _ in range(4)]
+    calls += [asyncio.ensure_future(core.serve(0, time.now + 100)) for _ in range(20)]
+    for _ in range(20):
+        await time.go(0.125)
+    assert core.under_way == 1
+    core.most = 0
+    await finished(time, calls)
+    assert core.most == 4
+
+
+async def test_calls_that_wait_for_a_peer_keep_a_quarter_of_the_room(time):
+    places, calls = Places(8), []
+    for name in range(800):
+        calls.append(call(places, [], name, time.now + 1.5))
+        await time.go(0.0625)
+    assert len([name for name in await finished(time, calls) if name >= 400]) >= 45
