@@ -71,7 +71,8 @@ class BackendStatus(NamedTuple):
 
 
 class Waiting(Protocol):
-    """Who waits for an outcome, told at once; an asyncio future is one, too."""
+    """Who waits for an outcome, told at once; an asyncio future is one, too. One that knows when
+    its caller gives up tells that by a further method, `seconds_left()`."""
 
     def done(self) -> bool:
         """Whether nobody waits any more."""

@@ -6,6 +6,7 @@ known here alone: first this member catches up with the others.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
 from etcdshim.accounts.tokens import Tokens
@@ -20,6 +21,15 @@ from racos.mvcc.command import ByUser, Command, Plain, Range, Result, Txn
 TRIES_MAX = 4  # of a command while users and roles change under it
 
 _BEARER = "bearer "
+
+
+class _Outcome(asyncio.Future[Result]):
+    def __init__(self, deadline: float) -> None:
+        super().__init__()
+        self._deadline = deadline
+
+    def seconds_left(self) -> float:
+        return self._deadline - self.get_loop().time()
 
 
 class Access:
@@ -99,7 +109,15 @@ class Access:
         """As `Backend.propose`, for the caller: fails with an AuthError if that one may not."""
         if self.gate.accounts.enabled or call.header(b"token") is not None or common_name(call):
             return self._propose(command, call)
-        return self._backend.propose(command)
+        return self.send(command, call)
+
+    def send(self, command: Command, call: Call) -> Awaitable[Result]:
+        """As `Backend.propose`; the backend learns how long the caller is going to wait."""
+        if call.deadline is None or not hasattr(self._backend, "submit"):
+            return self._backend.propose(command)
+        outcome = _Outcome(call.deadline)
+        self._backend.submit(command, outcome)
+        return outcome
 
     async def _propose(self, command: Plain, call: Call) -> Result:
         tries = 0
@@ -110,7 +128,7 @@ class Access:
                 await self._backend.barrier()
                 signed = self._signed(command, call)
             try:
-                return await self._backend.propose(signed)
+                return await self.send(signed, call)
             except (OldAuthRevision, UserEmpty):  # something was changed while it was on its way
                 tries += 1
                 if tries == TRIES_MAX:

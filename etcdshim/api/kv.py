@@ -132,7 +132,7 @@ class KvService:
                 result = await self._access.propose(command, call)
             else:
                 try:
-                    result = await self._backend.propose(command)
+                    result = await self._access.send(command, call)
                 except UserEmpty:  # callers are asked since it was sent
                     result = await self._access.propose(command, call)
             assert isinstance(result, PutResult)

@@ -6,6 +6,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Any, Protocol
 
 from google.protobuf.message import DecodeError, Message
@@ -98,6 +99,10 @@ class Call:
                 for name, value in self._headers.items()
             }
         return self._metadata
+
+    def seconds_left(self) -> float:
+        """Until the client gives up."""
+        return inf if self.deadline is None else self.deadline - asyncio.get_running_loop().time()
 
     def stop(self, end: GrpcError) -> None:
         """Cancel the handler; the call will end with `end`. The first reason given stands."""

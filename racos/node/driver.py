@@ -306,7 +306,7 @@ class Driver:
         batcher = self.batcher
         if self.relay is not None:
             self.relay.turn(cast(Follower, self.replica), now)
-        elif batcher.waiting or batcher.ready:
+        elif batcher.commands or batcher.ready:
             self._propose(now)
         effects = self.replica.take_effects()
         self._frontier = self.replica.window.frontier
@@ -323,7 +323,7 @@ class Driver:
         applier = self.applier
         if effects.applied or effects.reads or applier.lags or applier.is_under_way:
             self._apply(in_steps=True)
-            if (batcher.waiting or batcher.ready) and batcher.has_work:
+            if (batcher.commands or batcher.ready) and batcher.has_work:
                 self.wake_at = min(self.wake_at, self._due(now))  # it waited for this round's end
 
     def _heal(self, now: float) -> None:
@@ -347,7 +347,7 @@ class Driver:
             ahead = sum([each.size for each in self._in_flight.values()]) if self._in_flight else 0
             if ahead and self.batcher.throttle.is_full(ahead):
                 return
-            proposal = self.batcher.next()
+            proposal = self.batcher.next(now)
             if proposal is None:
                 return
             position = self.replica.propose(proposal.prepared.payload)
@@ -481,7 +481,7 @@ class Driver:
         if wide.bit_count() < self.quorum.answers <= live.bit_count():
             trip = self.replica.peers.trips.longest
             throttle.held_up(proposal.ahead + proposal.size, seconds, trip)
-        elif self.batcher.waiting:
+        elif self.batcher.commands:
             throttle.passed()
 
     def _change_configuration(self, position: int, change: Change | Regroup) -> None:

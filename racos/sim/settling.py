@@ -103,7 +103,7 @@ class Settling:
         applied = max((driver.applier.position for driver in self._drivers()), default=0)
         for driver in self._drivers():
             replica, me = driver.replica, driver.me
-            if driver._in_flight or driver.batcher.waiting or driver.batcher.ready:
+            if driver._in_flight or driver.batcher.commands or driver.batcher.ready:
                 yield f"n{me} has proposals in flight"
             if replica.window.round <= replica.highest_round:
                 yield f"n{me} waits at slot {replica.window.frontier}"

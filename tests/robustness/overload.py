@@ -7,6 +7,7 @@ while. Prints the answers per second of the last third, and the most memory that
 from __future__ import annotations
 
 import argparse
+import random
 import re
 import time
 from collections.abc import Callable
@@ -46,10 +47,12 @@ class Case(NamedTuple):
 
 
 PUTS = [{"request_put": {"key": b"bulk/%d" % number}} for number in range(128)]
+VALUE = random.Random(1).randbytes(64 << 10)
 CASES = {
     "lists of 20,000 keys": Case("KV/Range", pb.RangeRequest(**ALL), 60),
     "pages of 500 keys": Case("KV/Range", pb.RangeRequest(**ALL, limit=500), 2000),
     "transactions of 128 puts": Case("KV/Txn", pb.TxnRequest(success=PUTS), 800),
+    "puts of 64 KiB": Case("KV/Put", pb.PutRequest(key=b"k", value=VALUE), 2000),
     "logins": Case("Auth/Authenticate", pb.AuthenticateRequest(**ROOT), 60, with_root),
 }
 

@@ -118,7 +118,7 @@ class Relay:
             if now < self._paused_until:
                 driver.wake_at = min(driver.wake_at, self._paused_until)
                 return
-            proposal = driver.batcher.next()
+            proposal = driver.batcher.next(now)
             if proposal is None:
                 return
             self._count += 1

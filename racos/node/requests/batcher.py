@@ -2,6 +2,9 @@
 
 A batch is proposed as soon as few own batches are in flight, in a round with those of other lanes
 if they have some (`pacing`). Otherwise commands wait, so batches grow by themselves under load.
+
+If more comes than can be written, whoever is first has waited until his deadline, and gives up
+while his write is under way; so does the next. So those who are that late let the others go first.
 """
 
 from __future__ import annotations
@@ -23,11 +26,13 @@ from racos.node.requests.throttle import Throttle
 BEHIND_ROUNDS = 32
 NEAR_ROUNDS = 8
 _LATE_BATCHES = 2.5  # as long as so many take may pass until what is first in line is answered
+_SPARE = 1 / 3  # of the time that a caller has waited is to be left: his clock began before ours
 _PUT_BYTES = 32  # besides key and value
 
 
 class Reply(Protocol):
-    """Where an outcome goes; an asyncio future is one."""
+    """Where an outcome goes; an asyncio future is one. One that knows when its caller gives up
+    tells that by a further method, `seconds_left()`."""
 
     def done(self) -> bool: ...
 
@@ -126,6 +131,8 @@ class Proposal(NamedTuple):
 class Batcher:
     __slots__ = (
         "_encoder",
+        "_has_backlog",
+        "_late",
         "commands",
         "is_behind",
         "limits",
@@ -145,6 +152,8 @@ class Batcher:
         self._encoder = encoder
         self.is_behind = False
         self.waiting: deque[Pending] = deque()
+        self._late: deque[Pending] = deque()  # they wait too; behind all others, the last one first
+        self._has_backlog = False  # the last batch did not take all
         self.ready: deque[Proposal] = deque()  # batches whose slot became null: first in line
 
     def __len__(self) -> int:
@@ -153,7 +162,7 @@ class Batcher:
     @property
     def has_work(self) -> bool:
         """Whether `next` may have something to propose."""
-        return bool(self.waiting or self.ready) and not self.is_behind
+        return bool(self.commands or self.ready) and not self.is_behind
 
     def follow(self, rounds: int) -> None:
         """Another member has applied so many rounds more than this one."""
@@ -171,7 +180,7 @@ class Batcher:
             reply.set_exception(TooManyRequests("etcdserver: too many requests"))
             return
         size = size_of(command)
-        if not self.waiting:
+        if not self.commands:
             self.pacing.began(now)
         self.commands += 1
         self.waiting_bytes += size
@@ -208,7 +217,7 @@ class Batcher:
             for put, reply in zip(commands, replies.apart(), strict=True):
                 self.add(put, reply, now)
             return
-        if not self.waiting:
+        if not self.commands:
             self.pacing.began(now)
         self.commands += len(puts)
         self.waiting_bytes += size
@@ -227,7 +236,7 @@ class Batcher:
             return now
         return self.pacing.due(now, open_round, self.waiting_bytes, self.commands)
 
-    def next(self) -> Proposal | None:
+    def next(self, now: float = -inf) -> Proposal | None:
         """The batch to propose now, if anything waits."""
         while self.ready:
             proposal = self._still_wanted(self.ready.popleft())
@@ -238,7 +247,10 @@ class Batcher:
         size, deadline, last = 0, inf, 0.0
         waiting, limits = self.waiting, self.limits
         room, places = self.throttle.batch_bytes, limits.batch_commands
-        while waiting and len(commands) < places and size < room:
+        has_backlog = self._has_backlog
+        while self.commands and len(commands) < places and size < room:
+            if has_backlog:
+                self._pass_late(now)
             command, reply, its_size, its_deadline = waiting.popleft()
             if not isinstance(command, list):
                 self.commands -= 1
@@ -262,13 +274,35 @@ class Batcher:
                 waiting.extendleft(reversed(_apart(command, cast(Replies, reply), its_deadline)))
                 continue
             size += its_size
-            if its_deadline < deadline:
-                deadline = its_deadline
-            if its_deadline > last:
-                last = its_deadline
+            deadline = its_deadline if its_deadline < deadline else deadline
+            last = its_deadline if its_deadline > last else last
+        self._has_backlog = self.commands > 0
         if not commands:
             return None
         return Proposal(self._encoder.prepare(commands), replies, deadline, size, last)
+
+    def _pass_late(self, now: float) -> None:
+        """See to it that the first of `waiting` is who is next."""
+        waiting = self.waiting
+        while waiting and self._is_late(waiting[0], now):
+            pending = waiting.popleft()
+            if isinstance(pending.command, list):  # some of them may have more time
+                apart = _apart(pending.command, cast(Replies, pending.reply), pending.deadline)
+                waiting.extendleft(reversed(apart))
+            else:
+                self._late.append(pending)
+        if not waiting:
+            waiting.append(self._late.pop())
+
+    def _is_late(self, pending: Pending, now: float) -> bool:
+        """Not who is gone, and dropped as soon as he is next; nor a renewal, which passes all."""
+        if pending.reply.done() or type(pending.command) is LeaseRenew:
+            return False
+        left = pending.deadline - now
+        waited = self.limits.request_seconds - left
+        if (seconds_left := getattr(pending.reply, "seconds_left", None)) is not None:
+            left = min(left, seconds_left())
+        return left < max(_SPARE * waited, _LATE_BATCHES * self.pacing.seconds)
 
     def _still_wanted(self, proposal: Proposal) -> Proposal | None:
         """The batch without commands whose callers have gone, or were told that it failed: these
@@ -301,11 +335,16 @@ class Batcher:
             if pending.deadline > now:
                 passed.append(pending)
                 continue
-            self.commands -= _count(pending)
-            self.waiting_bytes -= pending.size
-            if not pending.reply.done():
-                pending.reply.set_exception(RequestTimedOut())
+            self._give_up(pending)
         waiting.extendleft(reversed(passed))
+        late = self._late
+        while late and (late[0].deadline <= now or late[0].reply.done()):
+            self._give_up(late.popleft())
+
+    def _give_up(self, pending: Pending) -> None:
+        self.commands -= _count(pending)
+        self.waiting_bytes -= pending.size
+        _fail(pending.reply, RequestTimedOut())
 
     def inherit(self, other: Batcher) -> None:
         """Go on with what waits in another one. Batches that were ready are made anew: they may be
@@ -315,20 +354,22 @@ class Batcher:
             for command, reply in pairs:
                 pending = Pending(command, reply, size_of(command), proposal.deadline)
                 self.waiting.append(pending)
-        self.waiting += other.waiting
+        self.waiting += other._late + other.waiting
         self.commands = sum(map(_count, self.waiting))
         self.waiting_bytes = sum(pending.size for pending in self.waiting)
         other.waiting.clear()
+        other._late.clear()
         other.ready.clear()
         other.commands = other.waiting_bytes = 0
 
     def fail_all(self, error: Exception) -> None:
         """Answer everything that waits; the node stops."""
-        for pending in self.waiting:
+        for pending in self._late + self.waiting:
             _fail(pending.reply, error)
         for proposal in self.ready:
             proposal.fail(error)
         self.waiting.clear()
+        self._late.clear()
         self.ready.clear()
         self.commands = self.waiting_bytes = 0
 
