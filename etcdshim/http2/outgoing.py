@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import struct
 from collections.abc import Sequence
+from itertools import islice
 from typing import Final, cast
 
 from etcdshim.http2.flow import Flow
@@ -93,7 +94,7 @@ class Outgoing:
         self._pong = b""  # the answer to a PING that waits for the next write
         self._pong_timed = False  # a timer will see to it
         self._flows: dict[int, Flow] = {}  # streams whose window is not the initial one
-        self._blocked: dict[int, Flow] = {}  # those of them that wait for a window, in turn
+        self._blocked: dict[int, Flow] = {}  # they wait for the connection, not their own window
         self._unsent_bytes = 0
         self._room_waiters: dict[asyncio.Future[None], None] = {}
         self._window = WINDOW_DEFAULT
@@ -248,8 +249,11 @@ class Outgoing:
         if self.closed:
             flow.wake(ConnectionResetError("the client has left"))
             return
-        self._blocked[stream] = flow
-        self.pump()
+        if flow.parts:
+            self._blocked[stream] = flow
+            self.pump()
+        else:
+            self._finish(stream, flow)
         self._flush_soon()
 
     def forget(self, stream: int, error: Exception | None = None) -> None:
@@ -284,7 +288,7 @@ class Outgoing:
     @property
     def idle(self) -> bool:
         """Whether no stream waits for a window."""
-        return not self._blocked
+        return not any(flow.parts for flow in self._flows.values())
 
     # What the peer allows.
 
@@ -297,8 +301,10 @@ class Outgoing:
         if window > WINDOW_MAX:
             raise ProtocolError(f"INITIAL_WINDOW_SIZE of {window}", FLOW_CONTROL_ERROR)
         self._frame_size = min(frame_size, _WHOLE_BYTES_MAX)
-        for flow in self._flows.values():
+        for stream, flow in self._flows.items():
             flow.window += window - self._stream_window
+            if flow.parts:
+                self._blocked[stream] = flow
         self._stream_window = window
         self.pump()
 
@@ -315,36 +321,40 @@ class Outgoing:
         flow.window += increment
         if flow.window > WINDOW_MAX:
             return False
-        self.pump()
+        if flow.parts:
+            self._blocked[stream] = flow
+            self.pump()
         return True
 
     def pump(self) -> None:
         """Send one frame of each waiting flow in turn, as long as anything may go."""
-        moved = True
-        while moved and self._blocked and not self.paused:
-            moved = False
-            for stream in list(self._blocked):
-                moved |= self._send_part(stream, self._blocked[stream])
+        while self._blocked and self._window > 0 and not self.paused:
+            for stream in list(islice(self._blocked, self._window)):  # each takes a byte at least
+                self._send_part(stream, self._blocked[stream])
+                if self._window <= 0:
+                    break
             self._flush_if_far_ahead()
 
-    def _send_part(self, stream: int, flow: Flow) -> bool:
-        """Whether a flow could do anything."""
-        if flow.parts:
-            size = min(self._window, flow.window, self._frame_size)
-            if size <= 0:
-                return False
-            data = flow.take(size)
-            self._window -= len(data)
-            flow.window -= len(data)
-            self._out += (frame_header(len(data), DATA, 0, stream), data)
-            self._ahead += len(data)
+    def _send_part(self, stream: int, flow: Flow) -> None:
+        size = min(self._window, flow.window, self._frame_size)
+        if size <= 0:
+            del self._blocked[stream]  # until its own window opens
+            return
+        data = flow.take(size)
+        self._window -= len(data)
+        flow.window -= len(data)
+        self._out += (frame_header(len(data), DATA, 0, stream), data)
+        self._ahead += len(data)
         if not flow.parts:
             del self._blocked[stream]
-            if flow.last:
-                self._out.append(flow.last)
-                self.forget(stream)
-            flow.wake()
-        return True
+            self._finish(stream, flow)
+
+    def _finish(self, stream: int, flow: Flow) -> None:
+        """All its parts are queued."""
+        if flow.last:
+            self._out.append(flow.last)
+            self.forget(stream)
+        flow.wake()
 
     # Writing.
 

@@ -16,6 +16,7 @@ from etcdshim.http2.frames import (
 )
 from etcdshim.http2.frames import FRAME_SIZE_DEFAULT as MOST
 from etcdshim.http2.outgoing import Outgoing
+from tests.micro.count import CallCount
 
 
 class Wire(bytearray):
@@ -106,3 +107,30 @@ async def test_nothing_of_the_body_goes_to_a_socket_that_is_full() -> None:
     out.paused = False
     out.pump()
     assert sent(out) == (bytes(70_000), 1)
+
+
+@pytest.mark.parametrize("closed", ["the connection's window", "their own windows"])
+async def test_answers_that_wait_make_no_other_cost_more(closed) -> None:
+    """A client that is too busy to read has thousands of them."""
+
+    def cost_of_last(count: int) -> int:
+        is_own = closed == "their own windows"
+        out, streams = outgoing(1 << 20, 0 if is_own else 1 << 20), range(3, 2 * count, 2)
+        if not is_own:
+            out.answer(1, bytes(1 << 20))
+        for stream in streams[:-1]:
+            out.answer(stream, b"answer")
+        sent(out)
+        with CallCount() as counted:
+            out.answer(streams[-1], b"answer")
+            out.grow_stream(streams[-1], 6)
+            out.grow(6)
+        assert sent(out) == (b"answer", 1)
+        assert not out.idle
+        out.set_limits({INITIAL_WINDOW_SIZE: 1 << 20})
+        out.grow(1 << 20)
+        assert sent(out) == (b"answer" * (len(streams) - 1), len(streams) - 1)
+        assert out.idle
+        return counted.functions.total()
+
+    assert 0 < cost_of_last(500) == cost_of_last(5)
