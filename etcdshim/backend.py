@@ -72,7 +72,7 @@ class BackendStatus(NamedTuple):
 
 class Waiting(Protocol):
     """Who waits for an outcome, told at once; an asyncio future is one, too. One that knows when
-    its caller gives up tells that by a further method, `seconds_left()`."""
+    its caller gives up has `seconds_left()` and `transit_seconds` as well, like a `Call`."""
 
     def done(self) -> bool:
         """Whether nobody waits any more."""

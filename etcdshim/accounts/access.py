@@ -24,9 +24,10 @@ _BEARER = "bearer "
 
 
 class _Outcome(asyncio.Future[Result]):
-    def __init__(self, deadline: float) -> None:
+    def __init__(self, deadline: float, transit_seconds: float) -> None:
         super().__init__()
         self._deadline = deadline
+        self.transit_seconds = transit_seconds
 
     def seconds_left(self) -> float:
         return self._deadline - self.get_loop().time()
@@ -115,7 +116,7 @@ class Access:
         """As `Backend.propose`; the backend learns how long the caller is going to wait."""
         if call.deadline is None or not hasattr(self._backend, "submit"):
             return self._backend.propose(command)
-        outcome = _Outcome(call.deadline)
+        outcome = _Outcome(call.deadline, call.transit_seconds)
         self._backend.submit(command, outcome)
         return outcome
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from struct import Struct
-from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, cast
 
 from etcdshim.http2 import frames
 from etcdshim.http2.frames import (
@@ -53,7 +53,7 @@ from etcdshim.http2.frames import (
     unpadded,
     window_update,
 )
-from etcdshim.http2.head import Head, Heads, Malformed, scheme_of
+from etcdshim.http2.head import DatedHead, Head, Heads, Malformed, scheme_of
 from etcdshim.http2.hpack import LIST_SIZE_MAX
 from etcdshim.http2.outgoing import Outgoing
 from etcdshim.http2.receipt import Receipt
@@ -89,7 +89,6 @@ class Running(Protocol):
         """The server stops: end without an answer."""
 
 
-@runtime_checkable
 class RunningTogether(Protocol):
     """Unary calls that have not been answered yet, and are served as one."""
 
@@ -153,6 +152,7 @@ class Connection(asyncio.Protocol):
         self.asgi = serving.asgi
         self.out = Outgoing(serving.traffic)
         self._heads = Heads()
+        self._now = asyncio.get_running_loop().time
         self._requests: dict[int, Head | _Body] = {}  # unary, not whole yet
         self._running: dict[int, Running | RunningTogether] = {}  # unary, being served
         self._many = cast(ManyCalls, serving.calls) if hasattr(serving.calls, "begin_all") else None
@@ -290,7 +290,7 @@ class Connection(asyncio.Protocol):
             request = requests.get(stream) if kind == DATA and flags <= END_STREAM else None
             if request is not None:
                 self._received += end - start
-                if flags and type(request) is Head:
+                if flags and (type(request) is Head or type(request) is DatedHead):
                     del requests[stream]
                     running = begin(request, [data[start:end]], self, stream)
                     if running is not None:
@@ -416,7 +416,7 @@ class Connection(asyncio.Protocol):
         elif flags & END_STREAM:
             self.begin(head, [], stream)
         else:
-            self._requests[stream] = head
+            self._requests[stream] = head if head.timeout is None else DatedHead(head, self._now())
 
     def _open(self, head: Head, stream: int, *, ends: bool) -> None:
         request = self._streams[stream] = HttpStream(self, stream, head, self._serving.window)
@@ -627,7 +627,8 @@ class Connection(asyncio.Protocol):
 
 
 def _one(running: Running | RunningTogether, stream: int) -> Running:
-    return running.at(stream) if isinstance(running, RunningTogether) else running
+    # Not `isinstance`: to hold an object against a protocol takes as long as to serve a call.
+    return running.at(stream) if hasattr(running, "at") else running
 
 
 def _is_data_in_parts(kind: int, flags: int, size: int) -> bool:

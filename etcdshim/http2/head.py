@@ -40,6 +40,8 @@ class Head:
 
     __slots__ = ("_pseudo", "fields", "headers", "method", "path", "route", "timeout")
 
+    since = 0.0  # the loop's time from which the timeout counts; 0: from now
+
     def __init__(self, fields: list[Field]) -> None:
         """Raises Malformed."""
         pseudo, repeats = _check_names(tuple([name for name, _ in fields]))
@@ -86,6 +88,16 @@ class Head:
             "server": server,
             "extensions": {"http.response.trailers": {}},
         }
+
+
+class DatedHead(Head):
+    """Of a unary call whose body is still to come: its client's time runs meanwhile."""
+
+    __slots__ = ("since",)
+
+    def __init__(self, head: Head, since: float) -> None:
+        self.headers, self.route, self.timeout = head.headers, head.route, head.timeout
+        self.since = since
 
 
 def scheme_of(transport: BaseTransport) -> str:

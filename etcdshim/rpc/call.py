@@ -57,6 +57,8 @@ class Call:
     # Of the client's certificate, as --client-cert-auth has checked it; empty without.
     common_name = ""
 
+    transit_seconds = 0.0  # from its head to the end of its request, if it has a deadline
+
     @property
     def outgoing(self) -> Outgoing | None:
         """Where its answer will wait until the client takes it, if that is known."""

@@ -45,6 +45,7 @@ async def serve(
 class _Head(NamedTuple):
     headers: dict[bytes, bytes]
     timeout: bytes | None
+    since: float = 0.0
 
 
 class _Outcome:

@@ -79,7 +79,7 @@ class UnaryCall(Call):
     ) -> None:
         self.path = path
         self.deadline = None
-        self._timeout = head.timeout
+        self._head = head
         self.header = head.headers.get
         self.common_name = connection.common_name
         self._headers = head.headers
@@ -93,8 +93,11 @@ class UnaryCall(Call):
         """Answer, or begin to; whether the call goes on."""
         calls = self._calls
         try:
-            if self._timeout is not None:
-                self.deadline = calls.loop.time() + parse_timeout(self._timeout)
+            if (timeout := self._head.timeout) is not None:
+                begun = calls.loop.time()
+                if since := self._head.since:
+                    self.transit_seconds, begun = begun - since, since
+                self.deadline = begun + parse_timeout(timeout)
             if not calls.is_one_message(body):
                 message = calls.unusual_message(body, self._headers)
             else:

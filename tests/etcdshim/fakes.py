@@ -25,6 +25,7 @@ class FakeCall:
     def __init__(self, metadata: Mapping[str, str] | None = None) -> None:
         self.metadata: Mapping[str, str] = metadata or {}
         self.deadline: float | None = None
+        self.transit_seconds = 0.0
         self.outgoing = None
         self.path = "/test"
 

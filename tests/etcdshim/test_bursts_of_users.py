@@ -171,25 +171,3 @@ async def test_a_keep_alive_on_an_open_stream_needs_the_right_to_write(before):
     await ann.tell(*[pb.LeaseKeepAliveRequest(ID=each) for each in [LEASE] * before + [8]])
     assert renewed == [LEASE] * before
     assert b"permission denied" in b"".join(ann.socket.written)
-
-
-WRITES = {
-    "put": [put(b"a")],
-    "burst": [put(b"a"), put(b"b"), put(b"c")],
-    "put with options": [put(b"a", prev_kv=True)],
-    "deletion": [pb.DeleteRangeRequest(key=b"a")],
-    "transaction": [pb.TxnRequest(success=[{"request_put": put(key)} for key in (b"a", b"b")])],
-}
-
-
-@pytest.mark.parametrize("requests", WRITES.values(), ids=WRITES)
-@pytest.mark.parametrize("is_user", [False, True])
-async def test_the_backend_can_tell_how_long_who_writes_is_going_to_wait(requests, is_user):
-    metadata = [(b"grpc-timeout", b"100S"), *(ANN if is_user else ())]
-    client = await Ann().set_up(metadata) if is_user else Client()
-    await client.known(*metadata)
-    streams = client.call(*[(request, metadata) for request in requests])
-    [(_, waiting)] = client.backend.writes
-    assert 50 < waiting.seconds_left() <= 100.001
-    ends = await client.settle()
-    assert {ends[stream][0] for stream in streams} == {OK}

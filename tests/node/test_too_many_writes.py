@@ -166,3 +166,18 @@ def test_they_go_on_waiting_when_the_number_of_members_changes():
     new.inherit(queue.passed())
     queue.batcher.expire(7.0)
     assert keys_of(new.next(queue.now)) == b"abc"
+
+
+@pytest.mark.parametrize(
+    ("transit", "left", "batches", "is_taken"),
+    [(4.5, 0.5, 0.3, False), (4.5, 0.5, 0.01, True), (0.1, 0.5, 0.3, True)],
+    ids=["too late", "batches are quick", "it came quickly"],
+)
+def test_a_large_put_is_refused_if_its_time_went_by_while_it_came(transit, left, batches, is_taken):
+    batcher, caller = batcher_with(), Caller(Queue, Queue.now + left)
+    for _ in range(50):
+        batcher.pacing.decided(batches)
+    caller.transit_seconds = transit
+    batcher.add(Put(b"k", bytes(20_000)), caller, Queue.now)
+    assert len(batcher) == is_taken
+    assert isinstance(caller.error, RequestTimedOut) != is_taken

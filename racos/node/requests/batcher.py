@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Sequence
 from itertools import groupby
 from math import inf
-from typing import NamedTuple, Protocol, cast, runtime_checkable
+from typing import NamedTuple, Protocol, cast
 
 from racos.errors import RequestTimedOut, TooManyRequests
 from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
@@ -27,12 +27,13 @@ BEHIND_ROUNDS = 32
 NEAR_ROUNDS = 8
 _LATE_BATCHES = 2.5  # as long as so many take may pass until what is first in line is answered
 _SPARE = 1 / 3  # of the time that a caller has waited is to be left: his clock began before ours
+_FRAME_BYTES = 16 << 10  # a smaller request comes in one piece, with its head
 _PUT_BYTES = 32  # besides key and value
 
 
 class Reply(Protocol):
     """Where an outcome goes; an asyncio future is one. One that knows when its caller gives up
-    tells that by a further method, `seconds_left()`."""
+    has `seconds_left()` as well, and `transit_seconds`: how long its request took to come."""
 
     def done(self) -> bool: ...
 
@@ -41,7 +42,6 @@ class Reply(Protocol):
     def set_exception(self, error: Exception, /) -> None: ...
 
 
-@runtime_checkable
 class Replies(Reply, Protocol):
     """Where the outcomes of puts go that came together, each a key and a value and nothing else.
     If they are signed, then by one caller, who may do all of them at the revision that it names.
@@ -180,6 +180,9 @@ class Batcher:
             reply.set_exception(TooManyRequests("etcdserver: too many requests"))
             return
         size = size_of(command)
+        if size > _FRAME_BYTES and self._comes_too_late(reply):
+            reply.set_exception(RequestTimedOut())
+            return
         if not self.commands:
             self.pacing.began(now)
         self.commands += 1
@@ -187,6 +190,13 @@ class Batcher:
         fields = command, reply, size, now + limits.request_seconds
         join = self.waiting.appendleft if passes else self.waiting.append
         join(tuple.__new__(Pending, fields))  # without a call of Python
+
+    def _comes_too_late(self, reply: Reply) -> bool:
+        """Whether its time has gone by while it came. Then the queue is in its client, and gets
+        shorter only if the member reads instead of writing for those who will be gone."""
+        transit: float = getattr(reply, "transit_seconds", 0.0)
+        needed = min(_SPARE * transit, _LATE_BATCHES * self.pacing.seconds)
+        return _seconds_left(reply) < needed
 
     def _is_long(self) -> bool:
         """Whether what waits fills a batch."""
@@ -300,8 +310,7 @@ class Batcher:
             return False
         left = pending.deadline - now
         waited = self.limits.request_seconds - left
-        if (seconds_left := getattr(pending.reply, "seconds_left", None)) is not None:
-            left = min(left, seconds_left())
+        left = min(left, _seconds_left(pending.reply))
         return left < max(_SPARE * waited, _LATE_BATCHES * self.pacing.seconds)
 
     def _still_wanted(self, proposal: Proposal) -> Proposal | None:
@@ -374,6 +383,10 @@ class Batcher:
         self.commands = self.waiting_bytes = 0
 
 
+def _seconds_left(reply: Reply) -> float:
+    return reply.seconds_left() if hasattr(reply, "seconds_left") else inf
+
+
 def _count(pending: Pending) -> int:
     return len(pending.command) if isinstance(pending.command, list) else 1
 
@@ -388,7 +401,7 @@ def _one_each(replies: Sequence[Reply]) -> list[Reply]:
     found: list[Reply] = []
     for _, same in groupby(replies, id):
         some = list(same)
-        found += some[0].apart() if isinstance(some[0], Replies) else some
+        found += some[0].apart() if hasattr(some[0], "apart") else some
     return found
 
 
