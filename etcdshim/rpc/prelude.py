@@ -8,6 +8,7 @@ by), the handler can begin as if there had been no prelude.
 from __future__ import annotations
 
 import asyncio
+from collections import OrderedDict
 from time import perf_counter
 from typing import Final
 
@@ -27,6 +28,10 @@ from etcdshim.rpc.wire import (
 )
 
 LOOK_SECONDS: Final = 0.05  # a prelude ends at the second look
+# But of a crowd only so many at a look, until its last: handlers cost three times as much, and a
+# member that had once been slow for a moment would stay so.
+_ENDED_AT_ONCE: Final = 16
+_LAST_LOOK: Final = 40
 # The handler's deadline counts from its beginning: one that is near would be too far off.
 _TIMEOUT_SECONDS_MIN: Final = 1.0
 
@@ -44,29 +49,33 @@ class Preludes:
             if isinstance(route, Streaming) and route.first is not None
         }
         self._loop = asyncio.get_running_loop()
-        self._young: set[_Prelude] = set()
-        self._old: set[_Prelude] = set()  # were there at the last look
-        self._looks = False
+        self._open: OrderedDict[_Prelude, int] = OrderedDict()  # with the looks before each
+        self._looks = 0
+        self._is_timed = False
 
     def begin(self, head: Head, stream: HttpStream) -> bool:
         """Whether a new stream has a prelude, which will start it if need be."""
         found = self._routes.get(head.path)
         if found is None or not _is_usual(head):
             return False
-        self._young.add(_Prelude(self, *found, head, stream))
-        if not self._looks:
-            self._looks = True
+        self._open[_Prelude(self, *found, head, stream)] = self._looks
+        if not self._is_timed:
+            self._is_timed = True
             self._loop.call_later(LOOK_SECONDS, self._look)
         return True
 
     def forget(self, prelude: _Prelude) -> None:
-        self._young.discard(prelude)
-        self._old.discard(prelude)
+        self._open.pop(prelude, None)
 
     def _look(self) -> None:
-        due, self._old, self._young = self._old, self._young, set()
-        self._looks = bool(self._old)
-        if self._looks:
+        self._looks += 1
+        due: list[_Prelude] = []
+        for prelude, before in self._open.items():
+            if self._looks - before < (2 if len(due) < _ENDED_AT_ONCE else _LAST_LOOK):
+                break
+            due.append(prelude)
+        self._is_timed = len(due) < len(self._open)
+        if self._is_timed:
             self._loop.call_later(LOOK_SECONDS, self._look)
         for prelude in due:
             prelude.hand_over()

@@ -18,6 +18,7 @@ from etcdshim.rpc import prelude
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.unary import UnaryCalls
 from etcdshim.rpc.wire import frame as framed
+from tests.etcdshim.test_waiting import time  # noqa: F401
 from tests.micro.rig import Socket
 
 PATH = "/etcdserverpb.Lease/LeaseKeepAlive"
@@ -62,17 +63,18 @@ class Client:
         self.app = GrpcApp(
             self.services.routes(), None, durations=lambda *told: self.timed.append(told)
         )
-        serving = Serving(self.app, UnaryCalls(self.app), 10, 1 << 20, lambda _: None)
+        serving = Serving(self.app, UnaryCalls(self.app), 1000, 1 << 20, lambda _: None)
         if has_prelude:
             serving = serving._replace(prelude=prelude.Preludes(self.app).begin)
         self.socket, self.connection = Socket(), Connection(serving)
         self.connection.connection_made(self.socket)
         head = [(b":method", method), (b":scheme", b"http"), (b":path", PATH.encode()),
                 (b"content-type", b"application/grpc"), *fields]  # fmt: skip
+        self.block = encode(head)
         self.connection.data_received(
             frames.PREFACE
             + frames.settings({frames.INITIAL_WINDOW_SIZE: window})
-            + frame(HEADERS, END_HEADERS, 1, encode(head))
+            + frame(HEADERS, END_HEADERS, 1, self.block)
         )
 
     async def does(self, *steps):
@@ -198,3 +200,18 @@ async def test_only_posts_are_served():
     client = Client(method=b"GET")
     await client.does(ask(1), None)
     assert client.heard()[0][":status"] == "405"
+
+
+@pytest.mark.parametrize(
+    ("streams", "handlers"), [(10, [0, 10, 10, 10]), (1000, [0, 16, 608, 1000])]
+)
+async def test_of_a_crowd_that_has_to_wait_few_get_a_handler_at_first(time, streams, handlers):  # noqa: F811
+    client, seen = Client(), []
+    await client.does(
+        b"".join(frame(HEADERS, END_HEADERS, 2 * n + 1, client.block) for n in range(1, streams))
+    )
+    for _ in range(40):
+        await time.go(prelude.LOOK_SECONDS)
+        seen.append(client.app.statistics()["streams"])
+    assert seen[:2] + seen[-2:] == handlers
+    await client.leave()
