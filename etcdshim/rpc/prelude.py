@@ -32,8 +32,9 @@ LOOK_SECONDS: Final = 0.05  # a prelude ends at the second look
 # member that had once been slow for a moment would stay so.
 _ENDED_AT_ONCE: Final = 16
 _LAST_LOOK: Final = 40
-# The handler's deadline counts from its beginning: one that is near would be too far off.
-_TIMEOUT_SECONDS_MIN: Final = 1.0
+# The handler's deadline counts from its beginning: one that is near would be too far off. The usual
+# second arrives as a little less.
+_TIMEOUT_SECONDS_MIN: Final = 0.5
 
 
 class Preludes:

@@ -135,9 +135,10 @@ def _patient(monkeypatch):
         ((ask(1, END_STREAM), None), [(0, "")]),
     ],
 )
-async def test_a_single_keep_alive_has_no_task(steps, status):
+@pytest.mark.parametrize("timeout", [b"5S", b"999987u"])
+async def test_a_single_keep_alive_has_no_task(steps, status, timeout):
     tasks = asyncio.all_tasks()
-    client = Client((b"grpc-timeout", b"5S"))
+    client = Client((b"grpc-timeout", timeout))
     for step in steps:
         await client.does(step)
         assert asyncio.all_tasks() == tasks
