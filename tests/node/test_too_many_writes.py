@@ -9,6 +9,7 @@ from racos.mvcc.command import LeaseRenew, Put
 from racos.node.requests.batcher import Limits
 from tests.node.cluster import Outcome
 from tests.node.test_puts_together import Together, batcher_with, keys_of, puts
+from tests.node.test_relay import with_one_more
 from tests.node.test_slow_disk import Slowed
 
 
@@ -80,6 +81,18 @@ def test_who_was_passed_is_served_when_the_others_have_been():
     cluster.driver(0).batcher.limits = Limits(request_seconds=2.0)
     cluster.run(0.5)
     assert answered([patient, *callers]) == 2001
+
+
+def test_a_member_without_a_vote_passes_those_who_are_late_too():
+    cluster, spare = with_one_more(3)
+    driver = cluster.driver(spare)
+    driver.batcher.limits = Limits(batch_commands=1)
+    outcomes = [Outcome() for _ in range(3)]
+    for put, outcome, waited in zip(puts(b"abc"), outcomes, (6.0, 6.0, 0.0), strict=True):
+        driver.batcher.add(put, outcome, cluster.now - waited)
+    cluster.run(0.5)
+    first, late, fresh = [each.get().revision for each in outcomes]
+    assert first < fresh < late
 
 
 class Queue:

@@ -134,3 +134,11 @@ async def test_answers_that_wait_make_no_other_cost_more(closed) -> None:
         return counted.functions.total()
 
     assert 0 < cost_of_last(500) == cost_of_last(5)
+
+
+async def test_an_answer_without_a_body_ends_though_the_socket_is_full() -> None:
+    out = outgoing(1 << 20, 1 << 20)
+    out.paused = True
+    out.answer_in_parts(1, [b""])
+    assert sent(out) == (b"", 1)
+    assert not out.has_flow(1)
