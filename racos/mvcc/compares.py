@@ -8,7 +8,7 @@ values are loaded only when the outcome hangs on them.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from operator import attrgetter
+from operator import attrgetter, eq, gt, lt, ne
 
 from racos.mvcc.command import CodedValue, Compare, CompareResult, CompareTarget, KeyValue, Value
 from racos.mvcc.digest import digest
@@ -27,11 +27,12 @@ _NUMBERS: dict[int, Callable[[KeyValue], int]] = {
     CompareTarget.LEASE: attrgetter("lease"),
 }
 
-_SATISFYING_ORDERS: dict[int, tuple[int, ...]] = {
-    CompareResult.EQUAL: (0,),
-    CompareResult.GREATER: (1,),
-    CompareResult.LESS: (-1,),
-    CompareResult.NOT_EQUAL: (-1, 1),
+# etcd lets a result that it does not know pass.
+_RELATIONS: dict[int, Callable[[int, int], bool]] = {
+    CompareResult.EQUAL: eq,
+    CompareResult.GREATER: gt,
+    CompareResult.LESS: lt,
+    CompareResult.NOT_EQUAL: ne,
 }
 
 
@@ -85,10 +86,10 @@ def _parts(index: KeyIndex, compare: Compare) -> Iterable[Sequence[KeyValue]]:
 
 
 def _number_holds(compare: Compare, kv: KeyValue) -> bool:
-    operand = compare.operand if isinstance(compare.operand, int) else 0  # unset counts as 0
-    number = _NUMBERS.get(compare.target)
-    actual = operand if number is None else number(kv)
-    return _verdict(compare.result, (actual > operand) - (actual < operand))
+    result, target, _, given, _ = compare
+    operand = given if isinstance(given, int) else 0  # unset counts as 0
+    number, holds = _NUMBERS.get(target), _RELATIONS.get(result)
+    return holds is None or holds(operand if number is None else number(kv), operand)
 
 
 def _value_holds(
@@ -122,5 +123,5 @@ def _coded_holds(
 
 def _verdict(result: int, order: int) -> bool:
     """Whether `order` (-1, 0 or 1: actual against operand) satisfies the wanted result."""
-    wanted = _SATISFYING_ORDERS.get(result)
-    return wanted is None or order in wanted  # etcd lets a result it does not know pass
+    holds = _RELATIONS.get(result)
+    return holds is None or holds(order, 0)

@@ -6,14 +6,14 @@ reads a clock, a random number or the order of a set; a refused command is refus
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import Final, TypeAlias
+from typing import Final
 
 from racos.mvcc.alarms import AlarmTable
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.errors import AuthError
-from racos.mvcc.auth.guard import Guard
+from racos.mvcc.auth.guard import Guard, asks_leases
 from racos.mvcc.auth.table import AccountTable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
@@ -39,6 +39,7 @@ from racos.mvcc.command import (
     LeaseRevoke,
     Load,
     LoadResult,
+    Many,
     MemberResult,
     Put,
     PutResult,
@@ -52,7 +53,6 @@ from racos.mvcc.command import (
     Swaps,
     Txn,
     TxnResult,
-    Value,
     unsigned,
 )
 from racos.mvcc.compaction import Compactor
@@ -68,8 +68,8 @@ from racos.mvcc.encoding import (
     encode_counters,
 )
 from racos.mvcc.errors import Compacted, FutureRevision, LeaseExists, LeaseNotFound, StoreError
-from racos.mvcc.history import FIRST_WRITE, RECENT_BYTES, Entry, History
-from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Moved, Outdated, Referred
+from racos.mvcc.history import FIRST_WRITE, RECENT_BYTES, History
+from racos.mvcc.keyindex import EVERYTHING, KeyIndex, Outdated, Referred
 from racos.mvcc.lease import Lease, LeaseTable
 from racos.mvcc.load import load
 from racos.mvcc.longrange import evaluate_in_steps, is_long, load_in_steps
@@ -85,7 +85,7 @@ from racos.mvcc.shelf import MemoryShelf, Shelf
 from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Mark, Sums, read_sums
 from racos.mvcc.swaps import commands_of, txn_of, txns_of
-from racos.mvcc.together import Together
+from racos.mvcc.together import Together, Write, write_all
 from racos.mvcc.txn import (
     FEW_KEYS,
     Removals,
@@ -104,7 +104,6 @@ from racos.mvcc.usage import Usage
 from racos.mvcc.view import View
 from racos.mvcc.writes import check_lease, check_previous, write_put
 
-_Write: TypeAlias = tuple[bytes, Value | None, int]  # a key, its value (None: deleted) and lease
 _NOTHING_LOADED: Mapping[CodedValue, bytes] = MappingProxyType({})
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _FRESH = Counters(1, -1, -1, 0, 0, 0, 0, 0)
@@ -247,11 +246,35 @@ class Store:
         revisions = range(self._put_all(many), self.revision + 1)
         return [_new(PutResult, (each, None)) for each in revisions] if want_results else []
 
+    def apply_short(
+        self, commands: Iterable[Command | Many], results: list[Result] | None = None
+    ) -> int:
+        """Apply the first commands, as far as they are about single keys, need nothing loaded and
+        are not refused; how many that were. What they came to is added to `results`."""
+        if self.alarms.raised:
+            return 0
+        together = Together(self._index, self.leases, self.revision, self._write_all)
+        count = 0
+        for each in commands:
+            if self.accounts.enabled:
+                if type(each) is not ByUser:
+                    break
+                if asks_leases(each.command):
+                    together.finish()
+                if not self._admits(each):
+                    break
+            if not together.take(each.command if type(each) is ByUser else each, results):
+                break
+            count += 1
+        together.finish()
+        self.txns += together.txns
+        return count
+
     def _swap_all(
         self, swaps: Swaps, caller: Caller | None, want_results: bool
     ) -> list[Result | StoreError]:
         results: list[Result | StoreError] = []
-        writes: list[_Write] = []  # whose turn has come, and which will succeed
+        writes: list[Write] = []  # whose turn has come, and which will succeed
         new: set[bytes] = set()  # of their keys, those that were not live
         touched: set[bytes] = set()  # keys changed since their revisions were looked up
         known = self._index.revisions(swaps.keys)
@@ -260,7 +283,7 @@ class Store:
             succeeds = current == revision and key not in touched
             has_effect = value is not None or current  # else there is nothing to delete
             if succeeds and has_effect and (not lease or lease in self.leases):
-                writes.append((key, value, lease))
+                writes.append((key, value, lease, self.revision + 1 + len(writes)))
                 if not current:
                     new.add(key)
             else:
@@ -273,38 +296,26 @@ class Store:
         return results if want_results else []
 
     def _write_swapped(
-        self, writes: Sequence[_Write], new: set[bytes], want_results: bool
+        self, writes: Sequence[Write], new: set[bytes], want_results: bool
     ) -> list[Result | StoreError]:
         """Put, or delete, keys that differ, each by a revision of its own."""
         if not writes:
             return []
-        numbered = list(enumerate(writes, self.revision + 1))
-        puts = [(*write, number) for number, write in numbered if write[1] is not None]
-        deletes = [(write[0], number) for number, write in numbered if write[1] is None]
-        done: dict[int, Entry] = {}
-        moved: list[Moved] = []
-        if puts:
-            keys, values, leases, numbers = zip(*puts, strict=True)
-            written, moved = self._index.put_all(_new(Puts, (keys, values)), numbers, leases, new)
-            done.update(zip(numbers, written, strict=True))
-        if deletes:
-            keys, numbers = zip(*deletes, strict=True)
-            written, left = self._index.delete_all(keys, numbers)
-            moved += left
-            done.update((number, [change]) for number, change in zip(numbers, written, strict=True))
-        for key, held, lease in moved:
-            self.leases.move(key, held, lease)
-        self._history.extend([done[number] for number, _ in numbered])
-        self.revision += len(writes)
+        self._write_all(writes, new)
         self.txns += len(writes)
-        self.puts += len(puts)
-        self.deletes += len(deletes)
         if not want_results:
             return []
         return [
             _new(TxnResult, (number, True, (_done(number, is_delete=value is None),)))
-            for number, (_, value, _) in numbered
+            for _, value, _, number in writes
         ]
+
+    def _write_all(self, writes: Sequence[Write], new: Container[bytes] = ()) -> None:
+        entries, deletes = write_all(self._index, self.leases, writes, new)
+        self._history.extend(entries)
+        self.revision += len(entries)
+        self.puts += len(writes) - deletes
+        self.deletes += deletes
 
     def _try(self, command: Command) -> Result | StoreError:
         try:
@@ -608,9 +619,12 @@ class Store:
         prepared: Preparation | None,
     ) -> TxnResult | None:
         path = (prepared and prepared.path) or choose_path(self._index, txn, loaded)
-        if len(path.operations) > 1 and (together := Together.of(path.operations)):
-            done = self._write_together(together, want_result)
-            return TxnResult(self.revision, path.succeeded, done) if want_result else None
+        together = Together(self._index, self.leases, self.revision, self._write_all)
+        done: list[Result] = []
+        if together.run(path.operations, done if want_result else None):
+            together.finish()
+            self.txns += 1
+            return TxnResult(self.revision, path.succeeded, tuple(done)) if want_result else None
         leaves = leaves_of(path)
         check_operations(leaves, self._index, self.leases, self.revision, self.compact_revision)
         removals, reads = (prepared.removals, prepared.reads) if prepared else (None, [])
@@ -619,17 +633,6 @@ class Store:
         self.txns += 1
         self._commit(run)
         return TxnResult(self.revision, path.succeeded, responses) if want_result else None
-
-    def _write_together(self, together: Together, want_result: bool) -> tuple[Result, ...]:
-        revision = self.revision + 1
-        changes = together.carry_out(self._index, self.leases, revision)
-        if changes:
-            self._history.append([*changes])
-            self.revision = revision
-        self.puts += len(together.puts)
-        self.deletes += len(changes) - len(together.puts)
-        self.txns += 1
-        return together.results(changes, revision) if want_result else ()
 
     def _apply_compact(self, request: Compact, want_result: bool) -> CompactResult | None:
         if request.revision <= self.compact_revision:

@@ -1,88 +1,182 @@
-"""Transactions that write single keys which differ, and do nothing else.
+"""Commands about single keys, applied one after the other while their writes are put off.
 
-None of their operations sees what another one has done. So the index is given all puts at a time,
-and all deletions, which costs less than one by one (`mvcc.txn.TxnRun`).
+The index takes many writes at a time for much less than one by one (`mvcc.txn.TxnRun`). Nobody can
+tell as long as no guard or operation is about a key whose write still waits: before one that is,
+all that waits is written.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import compress
-from typing import NamedTuple, TypeAlias
+from collections.abc import Callable, Container, Sequence
+from itertools import groupby, islice
+from operator import itemgetter
+from typing import Any, Final, TypeAlias
 
 from racos.mvcc.changes import Written
-from racos.mvcc.command import DeleteRange, DeleteResult, Put, PutResult, Puts, Result
-from racos.mvcc.encoding import decode_record
+from racos.mvcc.command import (
+    Command,
+    DeleteRange,
+    DeleteResult,
+    Many,
+    Put,
+    PutResult,
+    Puts,
+    Range,
+    Result,
+    Txn,
+    TxnResult,
+    Value,
+)
+from racos.mvcc.compares import holds_all, needs_bytes
+from racos.mvcc.history import Entry
 from racos.mvcc.keyindex import KeyIndex, Moved
 from racos.mvcc.lease import LeaseTable
-from racos.mvcc.writes import check_lease
+from racos.mvcc.ranges import evaluate
 
-__all__ = ["Together"]
+__all__ = ["Together", "Write", "write_all"]
 
-_Done: TypeAlias = tuple[list[Written], list[Moved]]
+# A key, its value (None: it is live, and is deleted), its lease, and the revision.
+Write: TypeAlias = tuple[bytes, Value | None, int, int]
+
+_new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
+_KEY: Final = itemgetter(0)
+_REVISION: Final = itemgetter(3)
 
 
-class Together(NamedTuple):
-    """The operations of such a transaction."""
+class Together:
+    """Takes commands that are checked for alarms and users; `finish` follows. What it does not
+    take, which is also all that is to be refused, it leaves as it is."""
 
-    operations: Sequence[Put | DeleteRange]
-    puts: Sequence[Put]
-    deleted: Sequence[bytes]  # the keys that the others name
+    __slots__ = ("_index", "_leases", "_waiting", "_write", "revision", "txns")
 
-    @classmethod
-    def of(cls, operations: Sequence[object]) -> Together | None:
-        """None if they are not of that kind, or a put takes something over from a version."""
-        writes = [
-            each
-            for each in operations
-            if (type(each) is Put and not (each.ignore_value or each.ignore_lease))
-            or (type(each) is DeleteRange and not each.range_end)
-        ]
-        if len({each[0] for each in writes}) < len(operations):
-            return None
-        deleted = [each[0] for each in writes if type(each) is DeleteRange]
-        return cls(writes, [each for each in writes if type(each) is Put], deleted)
+    def __init__(
+        self,
+        index: KeyIndex,
+        leases: LeaseTable,
+        revision: int,
+        write: Callable[[Sequence[Write]], None],
+    ) -> None:
+        self._index = index
+        self._leases = leases
+        self._write = write
+        self._waiting: dict[bytes, Write] = {}
+        self.revision = revision  # with what waits
+        self.txns = 0
 
-    def carry_out(self, index: KeyIndex, leases: LeaseTable, revision: int) -> list[Written]:
-        """What this revision changes, in order. Raises LeaseNotFound, and has changed nothing."""
-        written, moved = self._put(index, leases, revision) if self.puts else ([], [])
-        if self.deleted and (live := list(compress(self.deleted, index.get_all(self.deleted)))):
-            gone, left = index.delete_all(live, [revision] * len(live))
-            moved += left
-            written = self._in_order(written + gone) if written else gone
-        for key, held, lease in moved:
-            leases.move(key, held, lease)
-        return written
+    def take(self, command: Command | Many, results: list[Result] | None) -> bool:
+        """Whether it was applied. Its result is added to `results`, if they are wanted."""
+        if type(command) is not Txn:
+            return self.run((command,), results)
+        compares, success, failure = command
+        for compare in compares:
+            if compare.range_end or needs_bytes(compare):
+                return False
+            if compare.key in self._waiting:
+                self.finish()
+        succeeded = not compares or bool(holds_all(self._index, compares, {}, []))
+        responses: list[Result] | None = None if results is None else []
+        if not self.run(success if succeeded else failure, responses):
+            return False
+        self.txns += 1
+        if results is not None:
+            results.append(_new(TxnResult, (self.revision, succeeded, tuple(responses or ()))))
+        return True
 
-    def results(self, changes: Sequence[Written], revision: int) -> tuple[Result, ...]:
-        """Of the operations, if they have made these `changes`."""
-        # Answers that are alike are one object.
-        put, deleted = PutResult(revision, None), DeleteResult(revision, 1, ())
-        nothing = DeleteResult(revision - 1, 0, ())  # until something has changed
-        nothing_more = DeleteResult(revision, 0, ())
-        replaced = {key: before for key, _, before in changes}
-        results: list[Result] = []
-        for operation in self.operations:
-            key = operation[0]
-            if key not in replaced:
-                results.append(nothing)
+    def run(self, operations: Sequence[Any], results: list[Result] | None) -> bool:
+        """As `take`, of operations that share a revision."""
+        writes = self._writes_of(operations)
+        if writes is None:
+            return False
+        if not self._waiting.keys().isdisjoint(map(_KEY, operations)):
+            self.finish()
+        if deleted := [key for key, value, _, _ in writes.values() if value is None]:
+            for key, record in zip(deleted, self._index.get_all(deleted), strict=True):
+                if record is None:
+                    del writes[key]
+        if results is not None:
+            self._answer(operations, writes, results)
+        if writes:
+            self._waiting |= writes
+            self.revision += 1
+        return True
+
+    def finish(self) -> None:
+        """Write what waits."""
+        if self._waiting:
+            self._write(list(self._waiting.values()))
+            self._waiting = {}
+
+    def _writes_of(self, operations: Sequence[Any]) -> dict[bytes, Write] | None:
+        """None if an operation is about a range, the past, or what one before it has written."""
+        writes: dict[bytes, Write] = {}
+        revision = self.revision + 1
+        for each in operations:
+            kind = type(each)
+            if kind is Put:
+                key, value, lease, _, ignore_value, ignore_lease = each
+                if ignore_value or ignore_lease or (lease and lease not in self._leases):
+                    return None
+            elif kind is DeleteRange and not each.range_end:
+                key, value, lease = each.key, None, 0
+            elif kind is Range and not (each.range_end or each.revision or each.key in writes):
                 continue
-            nothing, is_put = nothing_more, type(operation) is Put
-            if operation.prev_kv and (before := replaced[key]):
-                kv = decode_record(key, before)
-                results.append(
-                    PutResult(revision, kv) if is_put else DeleteResult(revision, 1, (kv,))
-                )
             else:
-                results.append(put if is_put else deleted)
-        return tuple(results)
+                return None
+            if key in writes:
+                return None
+            writes[key] = key, value, lease, revision
+        return writes
 
-    def _put(self, index: KeyIndex, leases: LeaseTable, revision: int) -> _Done:
-        keys, values, wanted, *_ = zip(*self.puts, strict=True)
-        for put in compress(self.puts, wanted):
-            check_lease(put, leases)
-        return index.put_all(Puts(keys, values), [revision] * len(keys), wanted)
+    def _answer(
+        self,
+        operations: Sequence[Put | DeleteRange | Range],
+        changed: Container[bytes],
+        results: list[Result],
+    ) -> None:
+        """The index has the keys as they were before. Answers that are alike are one object."""
+        revision, own = self.revision, self.revision + 1
+        alike: dict[object, Result] = {}
+        for each in operations:
+            key = each[0]
+            if isinstance(each, Range):
+                results.append(evaluate(self._index, each, revision, 0))
+                continue
+            if key in changed:
+                revision = own
+            before = self._index.get(key) if each.prev_kv else None
+            result: Result
+            if type(each) is Put:
+                result = _new(PutResult, (revision, before))
+            else:
+                gone = (before,) if before else ()
+                result = _new(DeleteResult, (revision, int(key in changed), gone))
+            results.append(result if before else alike.setdefault(result, result))
 
-    def _in_order(self, changes: Sequence[Written]) -> list[Written]:
+
+def write_all(
+    index: KeyIndex, leases: LeaseTable, writes: Sequence[Write], new: Container[bytes] = ()
+) -> tuple[list[Entry], int]:
+    """Carry out writes of keys that differ, in the order of their revisions, none of which is left
+    out. Returns what each revision did, and how many keys were deleted. `new` is as for `put_all`.
+    """
+    puts = [write for write in writes if write[1] is not None]
+    changes: list[Written] = []
+    moved: list[Moved] = []
+    # These first: then their numbers within a revision do not hang on what was written with it.
+    if deletes := len(writes) - len(puts):
+        keys, _, _, revisions = zip(*[each for each in writes if each[1] is None], strict=True)
+        changes, moved = index.delete_all(keys, revisions)
+    if puts:
+        keys, values, wanted, revisions = zip(*puts, strict=True)
+        written, came = index.put_all(_new(Puts, (keys, values)), revisions, wanted, new)
+        changes += written
+        moved += came
+    for key, held, lease in moved:
+        leases.move(key, held, lease)
+    if puts and deletes:
         by_key = {each[0]: each for each in changes}
-        return [by_key[each[0]] for each in self.operations if each[0] in by_key]
+        changes = [by_key[each[0]] for each in writes]
+    if writes[-1][3] - writes[0][3] == len(writes) - 1:
+        return [[each] if each[1] is None else each for each in changes], deletes
+    left = iter(changes)
+    return [[*islice(left, len([*some]))] for _, some in groupby(writes, _REVISION)], deletes

@@ -1,4 +1,4 @@
-"""Puts and swaps that are applied many at a time leave the same bytes as one after the other."""
+"""Commands that are applied many at a time leave the same bytes as one after the other."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Compact,
+    Compare,
     DeleteRange,
     Event,
     LeaseGrant,
@@ -104,6 +105,20 @@ def apply(store: Store, command: Command) -> object:
         return type(refused)
 
 
+def one_by_one(store, command):
+    """As `apply`. What is nested in a transaction is never written together."""
+    if isinstance(command, ByUser):
+        asked, signed = command.command, lambda txn: ByUser(txn, command.caller)
+    else:
+        asked, signed = command, lambda txn: txn
+    if not isinstance(asked, Txn):
+        return apply(store, command)
+    outcome = apply(store, signed(Txn((), (asked,))))
+    if isinstance(outcome, TxnResult):
+        return outcome.responses[0]._replace(revision=outcome.revision)
+    return outcome
+
+
 def events_of(store: Store) -> list[tuple[int, list[Event]]]:
     found = store.history(store.compact_revision, store.revision)
     return [(revision, list(events)) for revision, events in found]
@@ -123,12 +138,12 @@ def test_many_at_a_time_leave_what_transactions_of_one_leave(seed: int, cache_by
         puts = some_puts(rng)
         plain += len(puts.keys)
         first = many.put_all(puts)
-        answers = [single.apply(Txn((), (Put(*put),), ())) for put in zip(*puts, strict=True)]
+        answers = [one_by_one(single, Txn((), (Put(*put),))) for put in zip(*puts, strict=True)]
         revisions = [answer.revision for answer in answers if answer is not None]
         assert revisions == list(range(first, many.revision + 1))
         swaps = some_swaps(rng, single)
         outcomes = many.swap_all(swaps, want_results=True)
-        wanted = [apply(single, txn) for txn in txns_of(swaps)]
+        wanted = [one_by_one(single, txn) for txn in txns_of(swaps)]
         assert [type(o) if isinstance(o, StoreError) else o for o in outcomes] == wanted
         command = something_else(rng, many.revision)
         assert apply(many, command) == apply(single, command)
@@ -242,18 +257,23 @@ def some_change(rng):
     return rng.choice((grant, grant, AuthSwitch(rng.random() < 0.8), alarm, LeaseGrant(7, 60)))
 
 
+def with_users(of_ann):
+    """A store in which Ann may do that with every key, and Bob anything with some."""
+    store = Store()
+    for name in ("root", "ann", "bob"):
+        for command in (UserAdd(name, b"-"), RoleAdd(name), UserGrant(name, name)):
+            store.apply(command)
+    store.apply(RoleGrant("ann", of_ann, b"\0", b"\0"))
+    store.apply(RoleGrant("bob", PermissionKind.READWRITE, b"1", b"3"))
+    store.apply(LeaseGrant(8, 60))
+    store.apply(AuthSwitch(True))
+    return store
+
+
 def test_what_one_caller_has_signed_comes_to_what_each_of_it_would():
     seen = Counter()
     for seed in range(20):
-        rng, many, single = random.Random(seed), Store(), Store()
-        for store in (many, single):
-            for name in ("root", "ann", "bob"):
-                for command in (UserAdd(name, b"-"), RoleAdd(name), UserGrant(name, name)):
-                    store.apply(command)
-            store.apply(RoleGrant("ann", 1 + seed % 2, b"\0", b"\0"))
-            store.apply(RoleGrant("bob", PermissionKind.READWRITE, b"1", b"3"))
-            store.apply(LeaseGrant(8, 60))
-            store.apply(AuthSwitch(True))
+        rng, many, single = random.Random(seed), with_users(1 + seed % 2), with_users(1 + seed % 2)
         for _ in range(60):
             if rng.random() < 0.2:
                 change = ByUser(some_change(rng), Caller("root", many.accounts.revision))
@@ -268,3 +288,110 @@ def test_what_one_caller_has_signed_comes_to_what_each_of_it_would():
             seen[frozenset(each if isinstance(each, type) else "done" for each in wanted)] += 1
     for kinds in (["done"], ["done", PermissionDenied], [OldAuthRevision], [SpaceExceeded]):
         assert seen[frozenset(kinds)] > 3
+
+
+def some_short(rng, keys):
+    """Mostly a command about single keys; now and then with something that makes it another."""
+
+    def end():
+        return b"\0" if rng.random() < 0.02 else b""
+
+    def guard():
+        target = rng.randrange(5)
+        operand = rng.choice((b"", b"leased")) if target == 3 else rng.choice((0, 1, 2, 8))
+        result = rng.choice((0, 3) if target == 3 else range(4))
+        return Compare(result, target, rng.choice(keys), operand, end())
+
+    def operation():
+        if rng.random() < 0.7:
+            return some_write(rng, rng.choice(keys), 0.7)
+        revision = rng.choice((2, 10**6)) if rng.random() < 0.05 else 0
+        return Range(rng.choice(keys), end(), revision=revision, keys_only=rng.random() < 0.1)
+
+    if rng.random() < 0.3:
+        return some_write(rng, rng.choice(keys), 0.7)
+    parts = guard, operation, operation
+    return Txn(*[tuple(part() for _ in range(rng.randrange(4))) for part in parts])
+
+
+def in_runs(store, commands, *, want_results=True):
+    """What they come to, and how many were taken as short."""
+    outcomes, at, short = [], 0, 0
+    while at < len(commands):
+        count = store.apply_short(commands[at:], outcomes if want_results else None)
+        if not count:
+            outcomes.append(apply(store, commands[at]))
+        at, short = at + (count or 1), short + count
+    return outcomes, short
+
+
+@pytest.mark.parametrize("keys", [KEYS[:4], KEYS], ids=["hot keys", "many keys"])
+@pytest.mark.parametrize("seed", range(8))
+def test_a_run_of_short_commands_comes_to_what_each_of_them_would(seed, keys):
+    rng = random.Random(seed)
+    referred = Counter(), Counter()
+    asked = Store(None, noting(referred[0]), cache_bytes=1000, recent_bytes=20_000)
+    single, follower, taken = Store(None, noting(referred[1])), Store(), 0
+    for store in (asked, single, follower):
+        store.apply(LeaseGrant(8, 60))
+    for _ in range(30):
+        commands = [some_short(rng, keys) for _ in range(20)]
+        commands.insert(rng.randrange(20), something_else(rng, asked.revision))
+        outcomes, short = in_runs(asked, commands)
+        assert outcomes == [one_by_one(single, command) for command in commands]
+        taken += short
+        for command in commands:  # its runs end elsewhere
+            in_runs(follower, [command], want_results=False)
+        for store in (asked, single, follower):
+            store.commit()
+        assert asked.mark() == single.mark()
+    assert taken > 300
+    assert list(asked.shelf.scan(b"", KEYS_END)) == list(follower.shelf.scan(b"", KEYS_END))
+    assert entries_of(asked) == entries_of(single)
+    assert events_of(asked) == events_of(single) == events_of(follower)
+    assert referred[0] == referred[1]
+    assert (asked.puts, asked.deletes, asked.txns) == (single.puts, single.deletes, single.txns)
+
+
+def test_in_a_run_each_caller_is_refused_what_it_would_be_alone():
+    seen = Counter()
+    for seed in range(12):
+        rng, many, single = random.Random(seed), with_users(1 + seed % 2), with_users(1 + seed % 2)
+        for _ in range(20):
+            change = ByUser(some_change(rng), Caller("root", many.accounts.revision))
+            assert apply(many, change) == apply(single, change)
+            commands = []
+            for user in rng.choices(("root", "ann", "bob", "bob", ""), k=20):
+                command = some_short(rng, KEYS[:4])
+                caller = Caller(user, many.accounts.revision - (rng.random() < 0.05))
+                commands.append(ByUser(command, caller) if user else command)
+            outcomes, short = in_runs(many, commands)
+            assert outcomes == [one_by_one(single, command) for command in commands]
+            assert many.mark() == single.mark()
+            seen.update(each for each in outcomes if isinstance(each, type))
+            seen["short"] += short * many.accounts.enabled
+    for kind in ("short", PermissionDenied, OldAuthRevision, UserEmpty, SpaceExceeded):
+        assert seen[kind] > 10
+
+
+@pytest.mark.parametrize("branch", [0, 1, 2], ids=["alone", "success", "failure"])
+def test_a_key_that_has_just_joined_a_lease_keeps_others_from_it(branch):
+    store = with_users(PermissionKind.READWRITE)
+    ann, bob = (Caller(name, store.accounts.revision) for name in ("ann", "bob"))
+    put = Put(b"1", b"v", 8)
+    asked = (put, Txn((), (put,)), Txn((Compare(1, 0, b"1", 9),), (), (put,)))[branch]
+    outcomes, _ = in_runs(store, [ByUser(Put(b"x", b"v", 8), ann), ByUser(asked, bob)])
+    assert outcomes[1] is PermissionDenied
+
+
+def test_the_shelf_gets_the_puts_of_a_run_at_a_time():
+    sizes = []
+
+    class Told(MemoryShelf):
+        def put_many(self, entries, **options):
+            sizes.append(len(entries))
+            super().put_many(entries, **options)
+
+    txns = [Txn((Compare(0, 1, key, 0),), (Put(key), Put(key + b"x"))) for key in KEYS[:10]]
+    assert Store(Told()).apply_short(txns) == 10
+    assert sizes == [20]

@@ -14,6 +14,7 @@ from racos.mvcc.command import (
     Compare,
     CompareResult,
     CompareTarget,
+    DeleteRange,
     DeleteResult,
     Put,
     PutResult,
@@ -91,6 +92,20 @@ def test_each_swap_of_many_has_its_own_answer(applier: Applier) -> None:
     assert deleted == [TxnResult(4, True, (DeleteResult(4, 1, ()),))]
     assert last.found == [PutResult(5, None)]
     assert applier.commands == 5
+
+
+def test_each_short_command_of_a_run_has_its_own_answer(applier):
+    """One caller has gone, and a put names a lease that does not exist."""
+    replies = [Waiting(gone=number == 2) for number in range(6)]
+    both = Txn((), (Put(b"b"), Put(b"c")))
+    batch = [Puts([b"a"], [b"1"]), both, DeleteRange(b"b"), Put(b"d", lease=9), both]
+    applier.add(0, [*batch, DeleteRange(b"a")], replies)
+    applier.run()
+    found = [reply.found for reply in replies]
+    assert isinstance(found.pop(3)[0], LeaseNotFound)
+    first, second = (TxnResult(n, True, (PutResult(n, None),) * 2) for n in (3, 5))
+    assert found == [[PutResult(2, None)], [first], [], [second], [DeleteResult(6, 1, ())]]
+    assert applier.commands == 6
 
 
 def test_answers_stay_in_line_when_a_command_has_to_wait(

@@ -168,6 +168,13 @@ class Guard:
         return () if lease is None else lease.keys
 
 
+def asks_leases(asked: Plain | Range) -> bool:
+    """Whether `Guard.check` of a put or a transaction looks at which keys a lease has."""
+    if isinstance(asked, Txn):
+        return any(map(asks_leases, asked.success + asked.failure))
+    return isinstance(asked, Put) and asked.lease != 0
+
+
 _MEMBER = Caller(ROOT, 2**64 - 1)
 
 

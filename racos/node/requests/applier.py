@@ -20,6 +20,7 @@ from racos.mvcc.command import (
     CodedValue,
     Command,
     Compact,
+    DeleteRange,
     Many,
     Put,
     PutResult,
@@ -45,6 +46,7 @@ Step = Callable[[], None]
 NOTES_MAX = 4096
 _NOTHING: Final[Mapping[CodedValue, bytes]] = {}
 _LEAVING = (MemberRemove, MemberLeave)
+_MAYBE_SHORT = (Txn, Put, DeleteRange, ByUser)
 _EACH_ANSWERED = (Swaps, Signed)  # these may not all come to the same
 
 _new: Final = tuple.__new__  # of a result, without a Python function in between
@@ -173,43 +175,48 @@ class Applier:
             self._applied(first, store.revision)
 
     def _apply(self, batch: DecidedBatch, in_steps: bool) -> None:
-        store = self.store
-        position, commands, replies, start, replied = batch
-        for index in range(start, len(commands)):
+        position, commands, replies, index, replied = batch
+        while index < len(commands):
             command = commands[index]
+            taken = count = 1  # of `commands`, and of the replies
             if isinstance(command, Puts):  # nearly all there is
                 count = len(command.keys)
                 self._put_all(command, replies and replies[replied : replied + count])
-                replied += count
-                continue
-            if isinstance(command, _EACH_ANSWERED):
-                replied += self._apply_each(command, replies, replied)
-                continue
-            reply = replies[replied] if replies is not None else None
-            if not isinstance(command, Put):  # others may need something
-                is_ready = self._ready(command, in_steps)
-                if not is_ready or (in_steps and not self._prepare(command, reply)):
-                    self._queue.appendleft(batch._replace(start=index, replied=replied))
-                    self.between_batches = index == 0
-                    return
-                if isinstance(unsigned(command), Compact):
-                    self._notify()  # the events before it are about to lose their history
-            replied += 1
-            self.commands += 1
-            try:
-                result = store.apply(command, self._loaded, reply is not None, self._preparation)
-            except StoreError as refused:
-                if reply is not None and not reply.done():
-                    reply.set_exception(refused)
-                continue
-            finally:
-                self._preparation = self._compared = None
-                self._loaded = _NOTHING
-            if reply is not None and result is not None and not reply.done():
-                reply.set_result(result)
+            elif isinstance(command, _EACH_ANSWERED):
+                count = self._apply_each(command, replies, replied)
+            elif isinstance(command, _MAYBE_SHORT) and (
+                short := self._apply_short(commands, index, replies, replied)
+            ):
+                taken = count = short
+            elif not self._apply_one(command, replies[replied] if replies else None, in_steps):
+                self._queue.appendleft(batch._replace(start=index, replied=replied))
+                self.between_batches = index == 0
+                return
+            index += taken
+            replied += count
         self.position = position + 1
         self.between_batches = True
-        self.notes.append((position + 1, store.mark()))
+        self.notes.append((position + 1, self.store.mark()))
+
+    def _apply_one(self, command: Command, reply: Reply | None, in_steps: bool) -> bool:
+        """Whether it was applied, or refused; else it waits for values, or this was a step."""
+        if not self._ready(command, in_steps) or (in_steps and not self._prepare(command, reply)):
+            return False
+        if isinstance(unsigned(command), Compact):
+            self._notify()  # the events before it are about to lose their history
+        self.commands += 1
+        try:
+            result = self.store.apply(command, self._loaded, reply is not None, self._preparation)
+        except StoreError as refused:
+            if reply is not None and not reply.done():
+                reply.set_exception(refused)
+            return True
+        finally:
+            self._preparation = self._compared = None
+            self._loaded = _NOTHING
+        if reply is not None and result is not None and not reply.done():
+            reply.set_result(result)
+        return True
 
     def _put_all(self, puts: Puts, replies: Sequence[Reply] | None) -> None:
         self.commands += len(puts.keys)
@@ -241,6 +248,23 @@ class Applier:
                 reply.set_exception(outcome)
             else:
                 reply.set_result(outcome)
+        return count
+
+    def _apply_short(
+        self,
+        commands: Sequence[Command | Many],
+        start: int,
+        replies: Sequence[Reply] | None,
+        first: int,
+    ) -> int:
+        """As `_apply_each`, of the commands from `start` on that `Store.apply_short` takes."""
+        results: list[Result] = []
+        rest = map(commands.__getitem__, range(start, len(commands)))
+        count = self.store.apply_short(rest, results if replies else None)
+        self.commands += count
+        for result, reply in zip(results, (replies or ())[first : first + count], strict=True):
+            if not reply.done():
+                reply.set_result(result)
         return count
 
     def note_again(self) -> None:
