@@ -14,12 +14,15 @@ from racos.mvcc.command import (
     ByUser,
     CodedValue,
     Command,
+    Compare,
     CompareTarget,
+    DeleteRange,
     LeaseGrant,
     Load,
     Many,
     Put,
     Puts,
+    Range,
     Signed,
     Swaps,
     Txn,
@@ -29,7 +32,7 @@ from racos.mvcc.command import (
 from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.swaps import txn_of
 from racos.node.fragments.local import fragment_digests
-from racos.node.requests import plain_puts, plain_swaps, signatures
+from racos.node.requests import plain_puts, plain_swaps, short_commands, signatures
 from racos.node.requests.batch_codec import (
     BatchEncoder,
     coded_values,
@@ -40,6 +43,7 @@ from racos.node.requests.batch_codec import (
 )
 from racos.node.requests.batcher import size_of
 from racos.pb import batch_pb2 as pb
+from racos.varint import varint
 from tests.node.commands import commands
 
 CODEC = Codec(2, 3)
@@ -89,12 +93,11 @@ def test_values_are_found_in_every_kind_of_command() -> None:
 
 _keys = st.sampled_from([b"k", b"k" * 127, b"k" * 128, b"k" * 20_000])
 _values = st.sampled_from([0, 1, 100, 127, 128, 16_380, 20_000]).map(bytes)
-_plain = st.builds(
-    Put,
-    key=_keys,
-    value=_values,
-    lease=st.sampled_from([0, 0, 1, 2**62]),
+_plain = st.tuples(_keys, _values, st.sampled_from([0, 0, 1, 2**62])).map(
+    lambda fields: Put(*fields)
 )
+# Of a NamedTuple, `builds` draws the fields that have defaults too.
+_any_put = st.builds(Put, key=_keys, value=_values, lease=st.sampled_from([0, 0, 1, 2**62]))
 _swaps = st.builds(
     txn_of,
     st.sampled_from([b"k", b"k" * 100, b"k" * 127, b"k" * 2000]),
@@ -103,12 +106,22 @@ _swaps = st.builds(
     st.sampled_from([0, 0, 1, 2**62, -1]),
     st.booleans(),
 )
+_numbers = st.sampled_from([0, 1, 127, 128, 2**62, -1])
+_guards = st.one_of(
+    st.tuples(st.integers(0, 3), st.sampled_from([0, 1, 2, 4]), _keys, _numbers),
+    st.tuples(st.integers(0, 3), st.just(3), _keys, _values),
+).map(lambda fields: Compare(*fields))
+_writes = st.one_of(_plain, _plain, _any_put, _keys.map(DeleteRange))
+_branches = st.lists(st.one_of(_writes, _keys.map(Range)), max_size=3).map(tuple)
+_short = st.one_of(
+    _writes, st.builds(Txn, st.lists(_guards, max_size=3).map(tuple), _branches, _branches)
+)
 _callers = st.sampled_from([NOBODY, Caller("ann", 7), Caller("ann", 300), Caller("ä" * 70, 7)])
-_signed = st.builds(ByUser, st.one_of(_plain, _swaps), _callers)
+_signed = st.builds(ByUser, st.one_of(_plain, _swaps, _short), _callers)
 
 
-@given(st.lists(st.one_of(_plain, _swaps, _signed, commands), max_size=5))
-@settings(max_examples=200, deadline=None)
+@given(st.lists(st.one_of(_plain, _swaps, _short, _signed, commands), max_size=5))
+@settings(max_examples=300, deadline=None)
 def test_a_descriptor_has_the_bytes_that_protobuf_writes(batch: list[Command]) -> None:
     """So members of every version read it, and logs of every version are read here."""
     for inline_limit in (1 << 20, 100):
@@ -127,7 +140,7 @@ def described(value: Value) -> pb.Put:
 
 
 @given(
-    st.lists(_plain, min_size=1, max_size=3),
+    st.lists(st.one_of(_plain, _any_put), min_size=1, max_size=3),
     st.sampled_from([1 << 20, 100]),
     st.integers(0, 130),
     st.integers(0, 255),
@@ -197,6 +210,57 @@ def test_damaged_signatures_are_read_as_protobuf_reads_them(batch, place, byte):
     read = [command.by_user for command in pb.Batch.FromString(bytes(damaged[:end])).commands]
     assert [each.command for each in read] == list(stripped)
     assert {Caller(each.user, each.revision) for each in read} == {caller} - {None}
+
+
+def short_ones(key, value):
+    guards = Compare(0, 0, key, 0), Compare(2, 1, key, 300), Compare(3, 3, key, value)
+    success = Put(key, value, 8), Range(key), Put(key)
+    return [Txn(guards, success, (DeleteRange(key),)), Put(key, value, 1 << 40), DeleteRange(key)]
+
+
+@pytest.mark.parametrize("size", [1, 130])
+def test_short_commands_with_any_byte_changed_are_read_as_protobuf_reads_them(size, monkeypatch):
+    batch = short_ones(b"k" * size, b"v" * size)
+    descriptor = BatchEncoder(CODEC, 1000).prepare(batch).payload.descriptor
+    read = short_commands.decode
+    assert read(descriptor, 0) == (batch, len(descriptor))
+    monkeypatch.setattr(short_commands, "decode", lambda _batch, begin: ([], begin))
+    for at, byte in enumerate(descriptor):
+        if descriptor[at - 1 : at + 2] in (b"kkk", b"vvv"):
+            continue
+        others = {byte ^ 1 << bit for bit in range(8)} | {0, byte + 1 & 255, byte - 1 & 255}
+        for rest in (b"", *(bytes([other]) + descriptor[at + 1 :] for other in others)):
+            damaged = descriptor[:at] + rest
+            found, end = read(damaged, 0)
+            assert found == decode(damaged[:end], 0, 0)
+
+
+@pytest.mark.parametrize("size", [*range(16_365, 16_390, 2), 40_000])
+def test_a_size_of_three_bytes_is_not_taken_for_one_of_two(size):
+    large = (b"\x20\x01" * size)[:size]  # looks like a lease, wherever it is cut
+    batch = [Put(b"k", large, 1), DeleteRange(large), Txn((), (Put(b"k", large),))]
+    batch += [Txn((Compare(0, 0, large, 1),)), Txn((Compare(0, 3, b"k", large),))]
+    for command in batch:
+        descriptor = BatchEncoder(CODEC, 1 << 20).prepare([command]).payload.descriptor
+        assert decode(descriptor, 0, 0) == [command]
+
+
+def test_a_damaged_size_that_would_fit_as_one_of_two_bytes_is_not_read():
+    def field(tag, content):
+        return bytes((tag, len(content) & 0x7F | 0x80, len(content) >> 7)) + content
+
+    deletion = field(0x12, field(0x0A, bytes(16_400)))
+    assert short_commands.decode(b"\x0a" + varint(len(deletion)) + deletion, 0) == ([], 0)
+
+
+def test_puts_and_swaps_behind_short_commands_are_still_many_at_a_time():
+    swap, put = txn_of(b"k", 3, b"v", 0, True), Put(b"k", b"v")
+    batch = [*short_ones(b"k", b"v"), put, put, DeleteRange(b"k"), swap, swap]
+    descriptor = BatchEncoder(CODEC, 100).prepare(batch).payload.descriptor
+    assert short_commands.decode(descriptor, 0)[0] == batch[:3]
+    found = unpack(descriptor, 7, 2).commands
+    assert [type(each) for each in found] == [Txn, Put, DeleteRange, Puts, DeleteRange, Swaps]
+    assert one_by_one(found) == batch
 
 
 def test_what_one_caller_writes_stays_together():

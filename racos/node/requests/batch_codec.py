@@ -44,7 +44,7 @@ from racos.mvcc.command import (
     unsigned,
 )
 from racos.mvcc.swaps import Swap, commands_of, joined, swap_of
-from racos.node.requests import config_changes, plain_puts, plain_swaps, signatures
+from racos.node.requests import config_changes, plain_puts, plain_swaps, short_commands, signatures
 from racos.node.requests.account_codec import decode_accounts, encode_accounts
 from racos.node.requests.command_codec import decode_plain, encode_plain
 from racos.pb import batch_pb2 as pb
@@ -103,9 +103,8 @@ class BatchEncoder:
                 parts += self._encode_swap(swap, values, fragments)
             else:
                 plain = quick = False
-                batch = pb.Batch()
-                self._add(batch.commands.add(), command, values, fragments)
-                parts.append(batch.SerializeToString())
+                short = short_commands.encode(command, limit)
+                parts.append(short or self._encode_other(command, values, fragments))
             if isinstance(each, ByUser):
                 plain, signed = False, True
                 parts[begin:] = signatures.sign(parts[begin:], each.caller)
@@ -165,6 +164,13 @@ class BatchEncoder:
             value = self._code(value, len(values), fragments)
             values.append(value)
         return plain_swaps.encode(key, revision, value, lease, reads)
+
+    def _encode_other(
+        self, command: Plain, values: list[CodedValue], fragments: dict[int, list[Buffer]]
+    ) -> bytes:
+        batch = pb.Batch()
+        self._add(batch.commands.add(), command, values, fragments)
+        return batch.SerializeToString()
 
     def _add(
         self,
@@ -359,6 +365,9 @@ def unpack(descriptor: bytes, round_: int, lane: int, outer: _Namer | None = Non
             commands += (*_gather(others), swaps)
             others = []
         elif at == begin:
+            short, at = short_commands.decode(descriptor, at)
+            others += short
+        if at == begin:
             namer = _Namer(round_, lane, coded)
             caller, part, at = (None, b"", at) if outer else signatures.strip(descriptor, at)
             if caller is not None:
