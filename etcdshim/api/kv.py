@@ -165,13 +165,13 @@ class KvService:
                 command = check_txn(request, self._limits.max_txn_ops)
                 return await self._read(command, call, serializable=is_serializable(request))
             if not is_large:
-                return await self._answer_txn(await self._write(request, call))
+                return await self.answer_txn(await self._write(request, call))
             # Large ones wait here, unread, so that small writes pass them.
             weight = min(operations, self._limits.txn_operations_under_way // _LARGEST_AT_ONCE)
             size = 0 if self._large_writes.is_free else request.ByteSize()
             async with self._large_writes.take(call.deadline, weight, size):
                 result = await self._write(request, call)
-            return await self._answer_txn(result)
+            return await self.answer_txn(result)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -209,6 +209,11 @@ class KvService:
             await self._backend.barrier()
         elif is_ahead(command.success + command.failure, self._backend):
             await catch_up(self._backend)
+        return await self.read_here(command, call)
+
+    async def read_here(self, command: Txn, call: Call) -> Reply:
+        """Answer a transaction that only reads; all that it must see is applied here. Raises what
+        the backend does."""
         await admission.wait(call.deadline)
         await self._access.admit(command, call)
 
@@ -221,7 +226,7 @@ class KvService:
             each if type(each) is Range else Range(each.key, each.range_end)
             for each in ranges_of(command)
         ]
-        return await self._lists.serve(ranges, read, self._answer_txn, call)
+        return await self._lists.serve(ranges, read, self.answer_txn, call)
 
     async def _write(self, request: pb.TxnRequest, call: Call) -> TxnResult:
         command = check_txn(request, self._limits.max_txn_ops)
@@ -235,7 +240,8 @@ class KvService:
             return await self._long(result)
         return self._responses.range(result, await self._load(result))
 
-    async def _answer_txn(self, result: TxnResult) -> Reply:
+    async def answer_txn(self, result: TxnResult) -> Reply:
+        """Raises what `Backend.load` raises, and GrpcError."""
         if long_answers.is_long(result):
             return await self._long(result)
         await answer_size.check(result, self._limits)  # of many short ones

@@ -1,30 +1,32 @@
 """Plain puts and gets: read and answered without message objects, coroutines and futures.
 
-A put of a key and a value, maybe with a lease, a get of one key, and a transaction that changes one
-if nobody else has are nearly all that clients ask for. Such calls are taken here, with the checks
-of `kv`. Whatever else a request says, and one that may be too large or find no room, is left to the
-ordinary code there: then nothing was done here.
+A put of a key and a value, maybe with a lease, a get of one key, and a transaction about a few
+single keys are nearly all that clients ask for. Such calls are taken here, with the checks of `kv`.
+Whatever else a request says, and one that may be too large or find no room, is left to the ordinary
+code there: then nothing was done here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from functools import partial
 from itertools import repeat
 from typing import Any, Final, NamedTuple
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
-from etcdshim.api import convert, quota, values
+from etcdshim.api import quota
 from etcdshim.api.checks import SizeCheck
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.key_value import around_value, messages
-from etcdshim.api.plain_txn import read_txn, written
+from etcdshim.api.kv import KvService
+from etcdshim.api.plain_txn import gets, read_short, read_txn, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
 from etcdshim.rpc.burst import Burst
-from etcdshim.rpc.call import Call
-from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall
+from etcdshim.rpc.call import Call, Reply
+from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall, framed
 from etcdshim.rpc.wire import frame, frame_head, pack_prefix
 from racos.mvcc.auth.errors import OldAuthRevision, UserEmpty
 from racos.mvcc.command import (
@@ -47,6 +49,8 @@ _NOTHING_ELSE: Final = Range(b"")[1:]
 SERIALIZABLE: Final = b"\x38\x01"  # the field behind a get's key
 _KVS_TAG: Final = b"\x12"
 _ONE_KEY: Final = b"\x20\x01"  # a count of 1
+# Of a transaction. A barrier lets all go on at once: those with more take turns (`admission`).
+_GETS_MAX: Final = 4
 _OVERTAKEN: Final = (UserEmpty, OldAuthRevision)  # by a change of users and roles: to be sent again
 
 
@@ -62,13 +66,14 @@ def plain_routes(
     limits: Limits,
     headers: Headers,
     access: Access | None = None,
-    fetches: values.Fetches | None = None,
+    kv: KvService | None = None,
 ) -> Mapping[str, PlainRoute]:
     """By path. A backend that was written for an earlier version has no bursts, or none of it."""
     if not (hasattr(backend, "submit") and hasattr(backend, "read")):
         return {}
     access = access or Access(backend, SimpleTokens(backend))
-    calls = PlainCalls(backend, limits, headers, access, fetches or values.Fetches(backend, access))
+    kv = kv or KvService(backend, limits, headers, access)
+    calls = PlainCalls(backend, limits, headers, access, kv)
     bursts = hasattr(backend, "submit_all") and hasattr(backend, "read_all")
     return {
         "/etcdserverpb.KV/Put": PlainRoute(calls.put, calls.puts if bursts else None),
@@ -85,11 +90,10 @@ class PlainCalls:
     __slots__ = (
         "_access",
         "_backend",
-        "_fetches",
         "_gate",
         "_headers",
-        "_may_write_by_txn",
-        "_responses",
+        "_kv",
+        "_max_txn_ops",
         "_size",
     )
 
@@ -99,15 +103,14 @@ class PlainCalls:
         limits: Limits,
         headers: Headers,
         access: Access,
-        fetches: values.Fetches,
+        kv: KvService,
     ) -> None:
         self._access = access
         self._gate = access.gate
         self._backend = backend
-        self._fetches = fetches
+        self._kv = kv
         self._headers = headers
-        self._responses = convert.Responses(headers)
-        self._may_write_by_txn = limits.max_txn_ops > 0
+        self._max_txn_ops = limits.max_txn_ops
         self._size = SizeCheck(limits.max_request_bytes, backend.member_id)
 
     def put(self, call: UnaryCall) -> bool:
@@ -125,20 +128,29 @@ class PlainCalls:
         return True
 
     def txn(self, call: UnaryCall) -> bool:
-        if call.rest or not self._may_write_by_txn:
+        if call.rest or not self._max_txn_ops:
             return False
-        txn = read_txn(call.message, read_put)
+        txn = read_txn(call.message, read_put) or read_short(call.message, self._max_txn_ops)
         if txn is None:
             return False
         check_call(call, self._backend)
-        change = txn.success[0]
-        cost = quota.PUT_BYTES + len(call.message) if type(change) is Put else 0
+        kinds = list(map(type, txn.success + txn.failure))
+        if kinds.count(Range) == len(kinds):
+            return self._submit_gets(txn, call)
+        cost = quota.PUT_BYTES * kinds.count(Put) + len(call.message) if Put in kinds else 0
         if not self._size.is_safe(len(call.message)) or not self._backend.has_room(cost):
             return False
         call.answer = self._answer_txn
         if self._gate.accounts.enabled:
             return self._submit_signed(txn, call)
         self._backend.submit(txn, call)
+        return True
+
+    def _submit_gets(self, txn: Txn, call: UnaryCall) -> bool:
+        if txn.compare or txn.failure or not 0 < len(txn.success) <= _GETS_MAX:
+            return False
+        call.answer = partial(self._answer_txn_of_gets, txn)
+        self._backend.read(call)
         return True
 
     def _submit_signed(self, command: Put | Txn, call: UnaryCall) -> bool:
@@ -239,32 +251,39 @@ class PlainCalls:
             raise _failure(outcome)
         return frame(self._headers.encoded(outcome.revision))
 
-    def _answer_txn(self, call: UnaryCall, outcome: Any) -> bytes | Coroutine[Any, Any, bytes]:
+    def _answer_txn(self, call: UnaryCall, outcome: Any) -> bytes | Coroutine[Any, Any, Answer]:
         if type(outcome) is TxnResult:
-            answer = written(outcome, self._headers.encoded(outcome.revision))
-            return self._answer_other(outcome) if answer is None else frame(answer)
+            header = self._headers.encoded(outcome.revision)
+            answer = written(outcome, header, self._backend.cached)
+            return _ordinary(self._kv.answer_txn, outcome) if answer is None else frame(answer)
         if isinstance(outcome, _OVERTAKEN):
-            return self._txn_by_user(call)
+            return _ordinary(self._txn_by_user, call)
         raise _failure(outcome)
 
-    async def _txn_by_user(self, call: UnaryCall) -> bytes:
-        txn = read_txn(call.message, read_put)
+    async def _txn_by_user(self, call: UnaryCall) -> Reply:
+        txn = read_txn(call.message, read_put) or read_short(call.message, self._max_txn_ops)
         assert txn is not None
-        try:
-            result = await self._access.propose(txn, call)
-        except BackendFailure as failure:
-            raise translate(failure) from failure
+        result = await self._access.propose(txn, call)
         assert isinstance(result, TxnResult)
-        return await self._answer_other(result)
+        return await self._kv.answer_txn(result)
 
-    async def _answer_other(self, result: TxnResult) -> bytes:
-        """What `written` has no words for: mostly somebody else was first, and the answer is what
-        the key is now."""
+    def _answer_txn_of_gets(
+        self, txn: Txn, call: UnaryCall, outcome: Any
+    ) -> bytes | Coroutine[Any, Any, Answer]:
+        if outcome is not None:
+            raise _failure(outcome)
+        if self._gate.accounts.enabled and self._access.vouch((txn,), call) is None:
+            return _ordinary(self._kv.read_here, txn, call)
+        keys = [each.key for each in txn.success if type(each) is Range]
         try:
-            loaded = await values.load_all(self._backend, result)
+            records = self._backend.present(keys)
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return frame(self._responses.txn(result, loaded).SerializeToString())
+        found = list(messages(keys, records, self._backend.cached))
+        if found.count(None) > records.count(None):  # a value is large, or is to be fetched
+            return _ordinary(self._kv.read_here, txn, call)
+        revision = self._backend.revision
+        return frame(gets(self._headers.encoded(revision), revision, found))
 
     def _answer_get(self, call: UnaryCall, outcome: Any) -> Answer | Coroutine[Any, Any, Answer]:
         """All that the call must see is applied here; its message is the key."""
@@ -308,7 +327,7 @@ class PlainCalls:
 
     async def _load(self, result: RangeResult, call: UnaryCall) -> Answer:
         try:
-            result, loaded = await self._fetches.get(Range(call.message), result, call)
+            result, loaded = await self._kv.fetches.get(Range(call.message), result, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
         header = self._headers.encoded(result.revision)
@@ -316,6 +335,14 @@ class PlainCalls:
             return frame(header)
         value = result.kvs[0].value
         return _found(header, result.kvs[0], value if isinstance(value, bytes) else loaded[value])
+
+
+async def _ordinary(handler: Callable[..., Awaitable[Reply]], *arguments: object) -> Answer:
+    """What is left of a call goes the way of all others."""
+    try:
+        return framed(await handler(*arguments))
+    except BackendFailure as failure:
+        raise translate(failure) from failure
 
 
 def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:

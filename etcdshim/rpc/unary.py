@@ -14,7 +14,7 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from etcdshim.http2.frames import INTERNAL_ERROR
-from etcdshim.rpc.call import Call, InParts, Unary, parse
+from etcdshim.rpc.call import Call, InParts, Reply, Unary, parse
 from etcdshim.rpc.internal_errors import UNHEALTHY, report
 from etcdshim.rpc.wire import (
     INTERNAL,
@@ -47,7 +47,10 @@ TWO_REQUESTS = (
 async def respond(route: Unary, message: bytes, call: Call) -> Answer:
     """A call's answer. Raises as the handler does, and GrpcError."""
     request = parse(route.request, message, PARSE_ERROR)
-    reply = await route.handler(request, call)
+    return framed(await route.handler(request, call))
+
+
+def framed(reply: Reply) -> Answer:
     if isinstance(reply, InParts):
         size = sum(map(len, reply.parts))
         if size > JOINED_BYTES_MAX:

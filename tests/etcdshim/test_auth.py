@@ -336,7 +336,7 @@ async def test_locks_and_elections_need_what_their_keys_need(server: Guarded) ->
 
 
 async def test_who_was_taken_before_callers_were_asked_is_asked_in_the_end() -> None:
-    """Plain gets, puts and swaps have a way of their own, which begins before this member knows."""
+    """Plain calls have a way of their own, which begins before this member knows."""
 
     class Taken(FakeCall):
         message = b"\x0a\x01b"
@@ -360,9 +360,14 @@ async def test_who_was_taken_before_callers_were_asked_is_asked_in_the_end() -> 
     swap.message = pb.TxnRequest(compare=[compare], success=[wanted]).SerializeToString()
     assert plain["/etcdserverpb.KV/Range"].call(get)
     assert plain["/etcdserverpb.KV/Put"].call(put)
-    assert plain["/etcdserverpb.KV/Txn"].call(swap)
+    short, gets = (cast(UnaryCall, Taken()) for _ in range(2))
+    short.message = pb.TxnRequest(success=[wanted]).SerializeToString()
+    gets.message = pb.TxnRequest(success=[{"request_range": {"key": b"b"}}]).SerializeToString()
+    for call in (swap, short, gets):
+        assert plain["/etcdserverpb.KV/Txn"].call(call)
     await server.set_up()
-    for call, outcome in ((get, None), (put, UserEmpty()), (swap, UserEmpty())):
+    writes = [(call, UserEmpty()) for call in (put, swap, short)]
+    for call, outcome in ((get, None), (gets, None), *writes):
         answer: Any = call.answer(call, outcome)
         with pytest.raises(GrpcError, match=NOBODY):
             await answer

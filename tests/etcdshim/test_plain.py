@@ -1,4 +1,4 @@
-"""Plain puts, gets and swaps are answered without objects, and exactly as by the ordinary code."""
+"""Plain puts, gets and transactions are answered without objects, as by the ordinary code."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from google.protobuf.message import DecodeError
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from etcdshim.api.checks import check_txn
 from etcdshim.api.convert import to_put, to_txn
 from etcdshim.api.plain import SERIALIZABLE, read_get, read_put
-from etcdshim.api.plain_txn import read_txn
+from etcdshim.api.plain_txn import read_short, read_txn
 from etcdshim.api.services import Services
 from etcdshim.http2.head import Head
 from etcdshim.limits import Limits
@@ -76,6 +77,44 @@ _swaps = st.builds(
     st.one_of(st.none(), _sizes.map(bytes), _puts),
     reads=st.booleans(),
 )
+
+
+def put_of(key, value=b"v", lease=0):
+    return pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, lease=lease))
+
+
+def get_of(key):
+    return pb.RequestOp(request_range=pb.RangeRequest(key=key))
+
+
+def delete_of(key):
+    return pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=key))
+
+
+def guard_of(key, target, result, operand):
+    field = ("version", "create_revision", "mod_revision", "value", "lease")[target]
+    operand = bytes(max(operand, 0)) if field == "value" else operand
+    return pb.Compare(key=key, target=target, result=result, **{field: operand})
+
+
+_few_keys = st.sampled_from([b"a", b"a", b"b", b"b", b"k" * 128, b"k" * 128, b""])
+_operations = st.lists(
+    st.one_of(
+        st.builds(
+            put_of,
+            _few_keys,
+            st.sampled_from([0, 1, 128, 5000]).map(bytes),
+            st.sampled_from([0, 0, 0, LEASE, 1]),
+        ),
+        st.builds(get_of, _few_keys),
+        st.builds(delete_of, _few_keys),
+    ),
+    max_size=3,
+)
+_guards = st.builds(guard_of, _few_keys, st.integers(0, 4), st.integers(0, 3), st.integers(-1, 7))
+_short = st.builds(
+    pb.TxnRequest, compare=st.lists(_guards, max_size=2), success=_operations, failure=_operations
+)
 _metadata = st.sampled_from(
     [
         {},
@@ -84,7 +123,7 @@ _metadata = st.sampled_from(
         {b"hasleader": b"true"},
     ]
 )
-_requests = st.lists(st.tuples(st.one_of(_puts, _gets, _swaps), _metadata), max_size=12)
+_requests = st.lists(st.tuples(st.one_of(_puts, _gets, _swaps, _short), _metadata), max_size=12)
 
 
 @st.composite
@@ -126,6 +165,44 @@ def test_a_swap_with_any_byte_changed_is_read_as_protobuf_reads_it(key, value, r
             for rest in (b"", *(bytes([other]) + message[at + 1 :] for other in others)):
                 txn = read_txn(message[:at] + rest, read_put)
                 assert txn is None or txn == to_txn(pb.TxnRequest.FromString(message[:at] + rest))
+
+
+@pytest.mark.parametrize("size", [1, 130])
+def test_a_short_transaction_with_any_byte_changed_is_read_and_checked_as_any_other(size):
+    a, b = b"a" * size, b"a" * (size - 1) + b"b"
+    request = pb.TxnRequest(
+        compare=[guard_of(a, target, target % 4, size * target) for target in range(5)],
+        success=[put_of(a, b"v" * size, LEASE), get_of(a), put_of(b, b"")],
+        failure=[delete_of(a), put_of(b)],
+    )
+    message = request.SerializeToString()
+    assert read_short(message, 128) == to_txn(request)
+    for at, byte in enumerate(message):
+        if message[at - 1 : at + 2] in (b"aaa", b"vvv", bytes(3)):
+            continue
+        others = {byte ^ 1 << bit for bit in range(8)} | {0, byte + 1 & 255, byte - 1 & 255}
+        for rest in (b"", *(bytes([other]) + message[at + 1 :] for other in others)):
+            txn = read_short(message[:at] + rest, 128)
+            assert not txn or txn == check_txn(pb.TxnRequest.FromString(message[:at] + rest), 128)
+
+
+def misread(tag, content):
+    """A field of 16 KiB or more, as a reader would see it that knows only sizes of two bytes."""
+    return bytes((tag, len(content) & 0x7F | 0x80, len(content) >> 7)) + content
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        misread(0x12, misread(0x1A, misread(0x0A, bytes(16_400)))),
+        b"\x0a\x05\x10\x81\x1a\x01k",
+        b"\x0a\x05\x08\x81\x1a\x01k",
+        b"\x0a\x0d\x10\x03\x1a\x01k\x3a\x81\x80\x80\x80\x80\x00v",
+    ],
+    ids=["long sizes", "a long target", "a long result", "a padded size"],
+)
+def test_a_number_of_more_bytes_than_usual_is_left_to_protobuf(message):
+    assert read_short(message, 128) is None
 
 
 @pytest.mark.parametrize(
@@ -295,6 +372,67 @@ async def test_what_an_api_server_writes_is_plain() -> None:
     assert [answer.succeeded for answer in answers] == [True, True, False, False, True, True, False]
     assert answers[2].responses[0].response_range.kvs[0].value == b"2" * 5000
     assert answers[5].responses[0].response_delete_range.deleted == 1
+
+
+async def test_transactions_about_a_few_single_keys_are_plain():
+    def txn(success, compare=(), failure=()):
+        return pb.TxnRequest(compare=compare, success=success, failure=failure), {}
+
+    is_new = guard_of(b"a", pb.Compare.CREATE, pb.Compare.EQUAL, 0)
+    is_one = guard_of(b"a", pb.Compare.VALUE, pb.Compare.EQUAL, 1)
+    requests = [
+        txn([put_of(b"a", b"\0", LEASE)], [is_new], [get_of(b"a")]),
+        txn([put_of(b"a")], [is_new], [get_of(b"a"), get_of(b"b")]),
+        txn([get_of(b"a"), put_of(b"b", b""), put_of(b"c", bytes(5000))], [is_one]),
+        txn([get_of(b"b"), get_of(b"none"), get_of(b"a")]),
+        txn([get_of(b"none"), get_of(b"c")]),  # a coded value
+        txn([delete_of(b"none"), get_of(b"c"), delete_of(b"a")]),
+        txn([delete_of(b"none"), delete_of(b"b"), put_of(b"d"), get_of(b"d")]),
+        txn([put_of(b"e"), put_of(b"f", lease=1)]),
+    ]
+    found, taken = await _serve(requests, plain=True)
+    assert taken == len(requests)
+    assert found == (await _serve(requests, plain=False))[0]
+    answers = [pb.TxnResponse.FromString(found[n][5:]) for n in range(7)]
+    assert [each.header.revision for each in answers] == [2, 2, 3, 3, 3, 4, 5]
+    assert [each.response_range.count for each in answers[3].responses] == [1, 0, 1]
+    assert answers[4].responses[1].response_range.kvs[0].value == bytes(5000)
+    assert (b"grpc-message", b"etcdserver: requested lease not found") in found[7]
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        pb.TxnRequest(),
+        pb.TxnRequest(success=[put_of(b"a"), delete_of(b"a")]),
+        pb.TxnRequest(success=[put_of(b"b")], failure=[put_of(b"a"), put_of(b"a")]),
+        pb.TxnRequest(success=[put_of(b"%d" % n) for n in range(17)]),
+        pb.TxnRequest(success=[get_of(b"%d" % n) for n in range(5)]),
+        pb.TxnRequest(compare=[guard_of(b"a", 0, 1, 0)], success=[get_of(b"a")]),
+    ],
+    ids=["empty", "a clash", "a clash if it fails", "many puts", "many gets", "a guarded get"],
+)
+async def test_other_transactions_are_not_plain(request_):
+    found, taken = await _serve([(request_, {})], plain=True)
+    assert taken == 0
+    assert found == (await _serve([(request_, {})], plain=False))[0]
+
+
+async def test_a_short_transaction_may_have_too_many_operations():
+    request = pb.TxnRequest(success=[put_of(b"a"), put_of(b"b"), put_of(b"c")])
+    found, _ = await _serve([(request, {})], plain=True, txn_ops=2)
+    assert (b"grpc-message", b"etcdserver: too many operations in txn request") in found[0]
+
+
+async def test_each_put_of_a_short_transaction_counts_against_the_quota():
+    """The last that fits is the same, also when there is room for one put and not for all."""
+    large, little = (pb.PutRequest(key=b"k", value=bytes(size)) for size in (48_000, 1000))
+    short = pb.TxnRequest(success=[put_of(b"%d" % n) for n in range(16)])
+    requests = [(large, {})] * 3 + [(little, {}), (short, {})] * 60
+    found, _ = await _serve(requests, plain=True)
+    assert found == (await _serve(requests, plain=False))[0]
+    assert isinstance(found[4], bytes)
+    assert (b"grpc-message", b"etcdserver: mvcc: database space exceeded") in found[122]
 
 
 async def test_swaps_and_puts_with_a_lease_are_plain_in_several_frames_too() -> None:

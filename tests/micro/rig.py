@@ -247,6 +247,17 @@ class Rig:
             frames.append(self.client.request(TXN, txn.SerializeToString()))
         return b"".join(frames)
 
+    def create_pairs(self, keys: Sequence[bytes], value: bytes) -> bytes:
+        """The same of transactions that put each key and a second one, if neither exists."""
+        frames = []
+        for key in keys:
+            txn = pb.TxnRequest(failure=[{"request_range": {"key": key}}])
+            for each in (key, key + b"/second"):
+                txn.compare.add(target=pb.Compare.CREATE, key=each, create_revision=0)
+                txn.success.add(request_put={"key": each, "value": value})
+            frames.append(self.client.request(TXN, txn.SerializeToString()))
+        return b"".join(frames)
+
     def get(self, keys: Sequence[bytes]) -> bytes:
         """The same of linearizable gets."""
         bodies = [pb.RangeRequest(key=key).SerializeToString() for key in keys]

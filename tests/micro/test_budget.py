@@ -31,16 +31,13 @@ def limits(batch: int) -> dict[str, float]:
     return {stage: float(found[stage]) for stage in STAGES}
 
 
-def count(
-    directory: Path, batch: int, value: bytes = b"v" * 256, *, by_txn: bool = False
-) -> CallCount:
-    """The calls of puts that arrive `batch` at a time, keys of which every other is new; or of
-    transactions, for which all are."""
+def count(directory: Path, batch: int, value: bytes = b"v" * 256, *, frames=Rig.put) -> CallCount:
+    """The calls of puts that arrive `batch` at a time, keys of which every other is new; or of the
+    transactions that other `frames` have, for which all are."""
 
     def request(rig: Rig, number: int) -> bytes:
-        place = number if by_txn else number // 2
-        keys = [b"key-%d-%d" % (place, each) for each in range(batch)]
-        return rig.create(keys, value) if by_txn else rig.put(keys, value)
+        place = number // 2 if frames is Rig.put else number
+        return frames(rig, [b"key-%d-%d" % (place, each) for each in range(batch)], value)
 
     async def run() -> CallCount:
         rig = Rig(directory)
@@ -90,10 +87,17 @@ def test_a_coded_put_costs_no_more_than_its_coding(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_what_an_api_server_writes_costs_little_more_than_a_put(tmp_path: Path) -> None:
-    calls = count(tmp_path, 30, by_txn=True)
+    calls = count(tmp_path, 30, frames=Rig.create)
     found = re.search(r"at most (\d+) for each transaction", DOCUMENT)
     assert found is not None
     assert 0.6 * int(found[1]) < calls.python.total() / COUNTED / 30 <= int(found[1])
+
+
+@pytest.mark.slow
+def test_a_transaction_about_two_keys_goes_a_short_way_too(tmp_path):
+    calls = count(tmp_path, 30, frames=Rig.create_pairs)
+    limit = int(re.search(r"two keys, at most (\d+)", DOCUMENT)[1])
+    assert 0.9 * limit < calls.python.total() / COUNTED / 30 <= limit
 
 
 @pytest.mark.slow
