@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from functools import partial
+from math import inf
 
 from racos.erasure.verify import digest
 from racos.errors import Corrupt, TooManyRequests
@@ -69,6 +70,9 @@ class Reply:
     def done(self) -> bool:
         return self.call.outcome is not Outcome.OPEN
 
+    def seconds_left(self) -> float:
+        return self._client.seconds_left(self.call)
+
     def set_result(self, result: Result, /) -> None:
         self._client.finish(self.call, Outcome.OK, result)
 
@@ -100,6 +104,9 @@ class Replies:
 
     def done(self) -> bool:
         return all(reply.done() for reply in self._replies)
+
+    def seconds_left(self) -> float:
+        return min(reply.seconds_left() for reply in self._replies)
 
     def set_result(self, result: Result, /) -> None:
         for revision, reply in enumerate(self._replies, result.revision):
@@ -150,6 +157,7 @@ class Client:
         self._machines = machines
         self._record = record
         self._reads = 1.0 if number < options.readers else options.reads  # share of operations
+        self._deadline = (number < options.clients and options.deadline) or inf
         self._source = random.Random(f"client {number} {options.seed}")
         self._lane = self._source.randrange(options.nodes)
         self._revision = 1  # the highest seen
@@ -250,8 +258,15 @@ class Client:
         call = Call(number, self.number, machine.lane, self._events.now, request)
         self._record.calls.append(call)
         self.open = call
-        self._events.after(2 * self.options.request_seconds, self._give_up, call)
+        patience = 2 * self.options.request_seconds
+        if not isinstance(request, Range):
+            patience = min(patience, self._deadline)
+        self._events.after(patience, self._give_up, call)
         return call
+
+    def seconds_left(self, call: Call) -> float:
+        """Of a write, as far as its node is told."""
+        return call.called_at + self._deadline - self._events.now
 
     def _give_up(self, call: Call) -> None:
         self.finish(call, Outcome.UNKNOWN, None)

@@ -94,6 +94,8 @@ class Options:
     reads: float = 0.4  # share of operations
     readers: int = 0  # of the clients, those that only read
     bursts: float = 0.0  # share of writes: a put that comes with those of all clients that are idle
+    deadline: float = 0.0  # after which clients give a write up, as its node knows; 0: none
+    batch: int = 1000  # commands
     swaps: float = 0.0  # share of transactions that are a compare-and-swap and nothing else
     users: int = 0  # besides root; 0: nobody is asked who they are
     large: float = 0.2  # share of values above the inline limit
@@ -144,7 +146,7 @@ class Options:
         return NodeOptions(
             self.inline_limit,
             self.cache_bytes,
-            Limits(request_seconds=self.request_seconds),
+            Limits(batch_commands=self.batch, request_seconds=self.request_seconds),
             space=Space(history_bytes=self.history_bytes, grace_seconds=self.grace_seconds),
             scrubbing=Scrubbing(self.scrub_rate, self.scrub_pause),
             flushes=Flushes(seconds=self.flush_seconds),
@@ -220,7 +222,7 @@ def draw(seed: int) -> Options:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
         options = replace(options, earlier=lanes.choice((0, 0, 0, 1, nodes)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _stretched(_hanging(_decaying(_signed(_swapping(options)))))
+    return _crowded(_stretched(_hanging(_decaying(_signed(_swapping(options))))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -262,6 +264,22 @@ def _shared(options: Options) -> Options:
     """In a part of the worlds clients share a connection, and their puts come in bursts."""
     source = random.Random(f"bursts {options.seed}")
     return replace(options, bursts=0.3) if source.random() < 0.15 else options
+
+
+def _crowded(options: Options) -> Options:
+    """In a part of the worlds more writes wait than batches take, and their clients give up."""
+    source = random.Random(f"crowd {options.seed}")
+    if source.random() >= 0.06 or options.controllers or options.readers:
+        return options
+    round_seconds = 2 * (options.delay + options.turn) + options.sync
+    return replace(
+        options,
+        clients=10 * options.nodes,
+        think=0.002,
+        reads=0.2,
+        batch=source.choice((1, 2, 3)),
+        deadline=round(source.choice((8, 20)) * round_seconds, 4),  # as it is printed
+    )
 
 
 def _swapping(options: Options) -> Options:
