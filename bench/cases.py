@@ -23,6 +23,7 @@ GET: Final = "get"
 GET_SERIALIZABLE: Final = "get-serializable"
 GET_COLD: Final = "get-cold"
 TXN: Final = "txn"
+STM: Final = "stm"
 BULK: Final = "bulk"
 PAGE: Final = "page"
 COUNT: Final = "count"
@@ -67,6 +68,7 @@ _KINDS: Final = {
     GET_SERIALIZABLE: _Kind("serializable get", 256, 100, changes=False),
     GET_COLD: _Kind("linearizable get, not cached", 2**20, 16, changes=False),
     TXN: _Kind("compare-and-put", 256, 100, written=1.0, filled=False),
+    STM: _Kind("two keys read and put", 256, 100, 4.0, 2.0, filled=False, changes=False),
     BULK: _Kind(f"transaction of {BULK_PUTS} puts", 256, 16, BULK_PUTS, BULK_PUTS, filled=False),
     PAGE: _Kind(f"page of {LIMIT} keys", 256, 8, moved=LIMIT, changes=False),
     COUNT: _Kind("exact count of all keys", 256, 8, moved=0.0, changes=False),
@@ -320,6 +322,7 @@ class Case:
         from .leases import Grants, KeepAlives
         from .mixes import Mix
         from .pages import Counts, Pages
+        from .pairs import Pairs
         from .swaps import Swaps
         from .watching import Creations, Replays
         from .workload import Gets, Puts, Rewrites
@@ -338,6 +341,7 @@ class Case:
             PUT: Puts,
             REWRITE: Rewrites,
             TXN: Swaps,
+            STM: Pairs,
             BULK: Bulk,
             PAGE: Pages,
             COUNT: Counts,

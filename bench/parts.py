@@ -51,6 +51,7 @@ SERVICES: Final = (
     Part("watch-calls", ("watch-create::100", "watch-get:256:100")),
     Part("leases", ("lease-grant::100", "lease-keepalive::100"), shared=False),
     Part("kube", ("kube:1k:100",)),
+    Part("stm", ("stm:256:100",)),
     Part("bursts", ("bulk:256:16", "watch:256:1000,rate=500"), shared=False),
     Part("scans", ("ycsb-e:1k:32",)),
     Part("open", ("put:256:400,rate=1000", "put:256:400,rate=4000", "get:256:400,rate=8000")),
