@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 
 from etcdshim.waiting import Waiter, WaitingLine
 
-__all__ = ["wait", "waiting"]
+__all__ = ["is_free", "wait", "waiting"]
 
 SHARE_SECONDS: Final = 0.01  # of a turn, from the first such read on
 _WOKEN_MAX: Final = 64  # in a turn: the shortest reads use up the share, and to be woken costs too
@@ -74,13 +74,19 @@ class _Queue:
 _queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue] = WeakKeyDictionary()
 
 
+def is_free() -> bool:
+    """Whether this turn has time for another such read. Who is told so need not `wait`."""
+    loop = asyncio.get_running_loop()
+    queue = _queues.get(loop) or _queues.setdefault(loop, _Queue())
+    return not queue.length and queue.has_time(loop)
+
+
 async def wait(deadline: float | None = None) -> None:
     """Until this turn has time for another such read; mostly not at all. `deadline` is that of the
     call."""
-    loop = asyncio.get_running_loop()
-    queue = _queues.get(loop) or _queues.setdefault(loop, _Queue())
-    if queue.length or not queue.has_time(loop):
-        await queue.join(loop, Waiter(loop, deadline))
+    if not is_free():
+        loop = asyncio.get_running_loop()
+        await _queues[loop].join(loop, Waiter(loop, deadline))
 
 
 def waiting() -> int:

@@ -105,16 +105,11 @@ class KvService:
             elif is_ahead([command], self._backend):
                 await catch_up(self._backend)
             if command.range_end:
-                await admission.wait(call.deadline)
+                return await self.list_here(command, call)
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
-            if not command.range_end:
-                found = await self.fetches.get(command, self._backend.range(command), call)
-                return self._responses.range(*found)
-            read, answer = partial(self._list, command, call), self._answer_range
-            if self._backend.is_long(command):
-                return await self._lists.serve((command,), read, answer, call)
-            return await self._lists.serve_short(self._backend.range(command), read, answer, call)
+            found = await self.fetches.get(command, self._backend.range(command), call)
+            return self._responses.range(*found)
         except BackendFailure as failure:
             raise translate(failure) from failure
 
@@ -195,6 +190,16 @@ class KvService:
         cost = quota.txn_cost(request)
         if cost and not self._backend.has_room(cost):
             await self._quota.refuse(cost)
+
+    async def list_here(self, command: Range, call: Call) -> Reply:
+        """Answer a list; all that it must see is applied here. Raises what the backend does."""
+        await admission.wait(call.deadline)
+        if self._gate.accounts.enabled:
+            await self._access.admit(command, call)
+        read, answer = partial(self._list, command, call), self._answer_range
+        if self._backend.is_long(command):
+            return await self._lists.serve((command,), read, answer, call)
+        return await self._lists.serve_short(self._backend.range(command), read, answer, call)
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
         if self._backend.is_long(command):

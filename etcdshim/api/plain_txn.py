@@ -33,6 +33,7 @@ _REQUEST: Final = txn_bytes.Dialect((0x20, 0x28, 0x30, 0x3A, 0x40), 0x18)
 _REVISION: Final = 0x30
 _SUCCEEDED: Final = b"\x10\x01"
 _ONE_DELETED: Final = b"\x10\x01"
+_ONE_FOUND: Final = b"\x20\x01"
 
 
 def read_txn(message: bytes, read_put: Callable[[bytes], Put | None]) -> Txn | None:
@@ -78,7 +79,7 @@ def written(
             kind, end = DELETE, _ONE_DELETED if response.deleted else b""
         else:
             assert type(response) is RangeResult
-            kind, end = GET, b""
+            kind, end = GET, _ONE_FOUND if response.count else b""
             if kvs := response.kvs:
                 (message,) = messages((kvs[0].key,), kvs, cached)
                 if message is None:

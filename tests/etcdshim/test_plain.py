@@ -16,8 +16,9 @@ from hypothesis import strategies as st
 
 from etcdshim.api.checks import check_txn
 from etcdshim.api.convert import to_put, to_txn
-from etcdshim.api.plain import SERIALIZABLE, read_get, read_put
+from etcdshim.api.plain_reads import SERIALIZABLE, read_get
 from etcdshim.api.plain_txn import read_short, read_txn
+from etcdshim.api.plain_writes import read_put
 from etcdshim.api.services import Services
 from etcdshim.http2.head import Head
 from etcdshim.limits import Limits
