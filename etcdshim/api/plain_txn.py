@@ -96,7 +96,7 @@ def gets(header: bytes, revision: int, found: Iterable[bytes | None]) -> bytes:
 
 
 def _one_key(message: bytes) -> bytes:
-    return b"\x12%b%b\x20\x01" % (SHORT[len(message)], message)
+    return b"\x12%b%b%b" % (SHORT[len(message)], message, _ONE_FOUND)
 
 
 def _response(kind: int, revision: int, end: bytes) -> bytes:

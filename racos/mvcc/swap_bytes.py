@@ -13,13 +13,10 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from racos.mvcc.txn_bytes import DELETE, FAILURE, GET, GUARD, KEY, PUT, SUCCESS
 from racos.varint import last_number, number_at, varint
 
-PUT: Final = 0x12  # the kinds of a change
-DELETE: Final = 0x1A
 _KINDS: Final = (PUT, DELETE)
-KEY: Final = 0x0A  # the tag with which all of them begin
-_COMPARE, _SUCCESS, _FAILURE, _RANGE = 0x0A, 0x12, 0x1A, 0x0A
 _MOD_OF: Final = b"\x10\x02\x1a"  # the target, and the key's tag
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 
@@ -46,7 +43,7 @@ def find(data: bytes, begin: int, revision_tag: int) -> Found | None:
         key_size, first = number_at(data, at + len(_MOD_OF))
     compared = first + key_size
     revision = last_number(data, revision_tag, compared, stop) if compared != stop else 0
-    if revision < 0 or not key_size or data[stop] != _SUCCESS:
+    if revision < 0 or not key_size or data[stop] != SUCCESS:
         return None
     size, at = number_at(data, stop + 1)
     end, kind = at + size, data[at]
@@ -62,7 +59,7 @@ def find(data: bytes, begin: int, revision_tag: int) -> Found | None:
         or not (data[at - 1] and data[start - 1])  # a size with more bytes than it needs
     ):
         return None
-    if end == len(data) or data[end] != _FAILURE:
+    if end == len(data) or data[end] != FAILURE:
         return _new(Found, (key, revision, kind, start, behind_key, end, end, False))
     behind = end + len(read) + key_size
     if data[end:behind] != read + key:
@@ -75,9 +72,9 @@ def before_keys(key: int, number: int) -> tuple[bytes, bytes, bytes]:
     """What comes right before the key where it is compared, changed and read, if it and the
     revision have so many bytes. Nothing depends on the value, whose sizes are too many to cache."""
     compare = _MOD_OF + varint(key)
-    compare = bytes((_COMPARE,)) + varint(len(compare) + key + number) + compare
+    compare = bytes((GUARD,)) + varint(len(compare) + key + number) + compare
     read = named = bytes((KEY,)) + varint(key)
-    for outer in (_RANGE, _FAILURE):
+    for outer in (GET, FAILURE):
         read = bytes((outer,)) + varint(len(read) + key) + read
     return compare, named, read
 
@@ -85,4 +82,4 @@ def before_keys(key: int, number: int) -> tuple[bytes, bytes, bytes]:
 def before_change(kind: int, size: int) -> bytes:
     """What comes between the comparison and a change of so many bytes."""
     written = varint(size)
-    return b"%c%b%c%b" % (_SUCCESS, varint(1 + len(written) + size), kind, written)
+    return b"%c%b%c%b" % (SUCCESS, varint(1 + len(written) + size), kind, written)

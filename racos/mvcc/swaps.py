@@ -25,6 +25,7 @@ from racos.mvcc.command import (
     Value,
     unsigned,
 )
+from racos.mvcc.txn_bytes import NO_OPTIONS, ONLY_KEY
 
 __all__ = ["Swap", "commands_of", "guarded", "joined", "swap_of", "txn_of", "txns_of"]
 
@@ -33,12 +34,10 @@ Swap: TypeAlias = tuple[bytes, int, Value | None, int, bool]  # one of each fiel
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _EQUAL: Final = int(CompareResult.EQUAL)
 _MOD: Final = int(CompareTarget.MOD)
-_ONLY_KEY: Final = Range(b"")[1:]
-_NOTHING_ELSE: Final = Put(b"")[3:]
 
 
 def txn_of(key: bytes, revision: int, value: Value | None, lease: int, reads: bool) -> Txn:
-    change = key if value is None else _new(Put, (key, value, lease, *_NOTHING_ELSE))
+    change = key if value is None else _new(Put, (key, value, lease, *NO_OPTIONS))
     return guarded(change, revision, reads)
 
 
@@ -46,7 +45,7 @@ def guarded(change: Put | bytes, revision: int, reads: bool) -> Txn:
     """A put, or the deletion of a key, if the key has that revision; else, if wanted, its read."""
     key = change if isinstance(change, bytes) else change.key
     operation = _new(DeleteRange, (key, b"", False)) if change is key else change
-    otherwise = (_new(Range, (key, *_ONLY_KEY)),) if reads else ()
+    otherwise = (_new(Range, (key, *ONLY_KEY)),) if reads else ()
     compare = _new(Compare, (_EQUAL, _MOD, key, revision, b""))
     return _new(Txn, ((compare,), (operation,), otherwise))
 
@@ -79,11 +78,11 @@ def swap_of(command: Command) -> Swap | None:
     lease = 0
     if type(change) is Put:
         value, lease = change[1:3]
-        if change[0] != key or not value or change[3:] != _NOTHING_ELSE:
+        if change[0] != key or not value or change[3:] != NO_OPTIONS:
             return None
     elif change != (key, b"", False) or type(change) is not DeleteRange:
         return None
-    if otherwise and (otherwise[0] != (key, *_ONLY_KEY) or type(otherwise[0]) is not Range):
+    if otherwise and (otherwise[0] != (key, *ONLY_KEY) or type(otherwise[0]) is not Range):
         return None
     return key, revision, value, lease, bool(otherwise)
 

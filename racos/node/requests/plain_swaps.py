@@ -10,8 +10,9 @@ from functools import lru_cache
 from typing import Final
 
 from racos.mvcc.command import CodedValue, Swaps, Value
-from racos.mvcc.swap_bytes import DELETE, PUT, before_change, before_keys, find
+from racos.mvcc.swap_bytes import before_change, before_keys, find
 from racos.mvcc.swaps import Swap
+from racos.mvcc.txn_bytes import DELETE, PUT
 from racos.node.requests.plain_puts import CODED, VALUE, describe, described
 from racos.varint import last_number, number_at, varint
 

@@ -15,11 +15,20 @@ from racos.mvcc.command import (
     CompareTarget,
     DeleteRange,
     Operation,
-    Put,
     Range,
     Txn,
 )
-from racos.mvcc.txn_bytes import BYTES_MAX, DELETE, FAILURE, GET, GUARD, ONLY_KEY, PUT, SUCCESS
+from racos.mvcc.txn_bytes import (
+    BYTES_MAX,
+    DELETE,
+    FAILURE,
+    GET,
+    GUARD,
+    NO_OPTIONS,
+    ONLY_KEY,
+    PUT,
+    SUCCESS,
+)
 from racos.varint import number_at, varint
 
 _FIRST: Final = 0x0A  # the tag of Batch.commands
@@ -31,7 +40,6 @@ _BATCH: Final = txn_bytes.Dialect(
     _LEASE,
 )
 _BITS: Final = (1 << 64) - 1
-_USUAL: Final = Put(b"")[3:]
 
 
 def encode(command: Command, inline_limit: int) -> bytes | None:
@@ -109,7 +117,7 @@ def _operation(operation: Operation, inline_limit: int) -> tuple[int, bytes]:
     if isinstance(operation, DeleteRange):
         return 0 if operation.range_end or operation.prev_kv else DELETE, message
     value, lease = operation[1:3]
-    if not isinstance(value, bytes) or len(value) > inline_limit or operation[3:] != _USUAL:
+    if not isinstance(value, bytes) or len(value) > inline_limit or operation[3:] != NO_OPTIONS:
         return 0, b""
     if value:
         message = b"%b\x12%b%b" % (message, varint(len(value)), value)
