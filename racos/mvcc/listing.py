@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import itemgetter
+from typing import Final
 
 from racos.mvcc.command import KeyValue
 from racos.mvcc.encoding import (
@@ -17,6 +19,8 @@ from racos.mvcc.encoding import (
 from racos.mvcc.lazy import Lazy
 
 __all__ = ["Listing"]
+
+_KIND: Final = itemgetter(KIND_AT)
 
 
 class Listing(Lazy[KeyValue]):
@@ -39,11 +43,24 @@ class Listing(Lazy[KeyValue]):
         """As a slice, but nothing is decoded."""
         return Listing(self.keys[start:stop], self.records[start:stop])
 
+    def at(self, places: Sequence[int]) -> Listing:
+        """Those at these places, in that order."""
+        keys, records = self.keys, self.records
+        return Listing([keys[place] for place in places], [records[place] for place in places])
+
+    def has_coded(self) -> bool:
+        return CODED in map(_KIND, self.records)
+
+    def stored_bytes(self) -> int:
+        """Of the keys and their values, coded ones as their records have them."""
+        size = sum(map(len, self.keys)) + sum(map(len, self.records))
+        return size - RECORD_BYTES * len(self.keys)
+
     def size_bytes(self) -> int:
         """Of the keys and their values, coded ones as they are when they are whole."""
         coded = [record for record in self.records if record[KIND_AT] == CODED]
-        size = sum(map(len, self.keys)) + sum(map(len, self.records)) - RECORD_BYTES * len(self)
-        return size + sum([coded_length(each) + RECORD_BYTES - len(each) for each in coded])
+        more = sum([coded_length(each) + RECORD_BYTES - len(each) for each in coded])
+        return self.stored_bytes() + more
 
     def without_values(self) -> Listing:
         kind = bytes([INLINE])

@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
-from racos.mvcc.ranges import KEYS_PER_STEP, SHORT_KEYS, arrange, fetch_window
+from racos.mvcc.ranges import KEYS_PER_STEP, arrange, fetch_window
 from racos.mvcc.rewind import rewind, scan_if_short
 from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
@@ -35,10 +35,7 @@ def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
     start, stop = fetch_window(request, 0, KEYS_PER_STEP + 1)
     if stop - start <= KEYS_PER_STEP:  # a count or a page, whatever the range holds
         return False
-    if index.order.few(request.key, request.range_end, SHORT_KEYS) is not None:
-        return False
-    start, stop = fetch_window(request, *index.order.span(request.key, request.range_end))
-    return stop - start > KEYS_PER_STEP
+    return index.order.few(request.key, request.range_end, KEYS_PER_STEP) is None
 
 
 def evaluate_in_steps(

@@ -111,21 +111,24 @@ class Order:
     def few(self, key: bytes, range_end: bytes, count_max: int) -> list[bytes] | None:
         """The live keys of a range with an end; None if they are more than so many, or not loaded.
 
-        Most short ranges lie in one part of the list, and need no positions: to work these out is
-        the dearest of what is done for such a range."""
+        It needs no positions: to work these out is the dearest of what is done for a short range.
+        """
         if self._born:
             self._take_in()
         if self._loaded_to is not None and not self.reaches(range_end):
             return None
         parts = self._keys._lists
-        place = bisect_left(self._keys._maxes, key)
-        if place < len(parts) and range_end != FROM_KEY and range_end <= parts[place][-1]:
+        names: list[bytes] = []
+        for place in range(bisect_left(self._keys._maxes, key), len(parts)):
             part: list[bytes] = parts[place]
             start = bisect_left(part, key)
-            stop = bisect_left(part, range_end, start)
-            return part[start:stop] if stop - start <= count_max else None
-        start, stop = self.span(key, range_end)
-        return list(self.names(start, stop)) if stop - start <= count_max else None
+            stop = len(part) if range_end == FROM_KEY else bisect_left(part, range_end, start)
+            if len(names) + stop - start > count_max:
+                return None
+            names += part[start:stop]
+            if stop < len(part):
+                break
+        return names
 
     def end_after(self, key: bytes, count: int) -> bytes:
         """The end of the range from this key on that has so many; FROM_KEY if there are fewer."""

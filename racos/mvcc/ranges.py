@@ -34,8 +34,7 @@ _NUMBER_AT: Final[dict[int, Callable[[Any], int]]] = {  # among the fields of a 
 _ANY: Final = 1 << 63  # no revision is as far from 0
 
 KEYS_PER_STEP: Final = 512  # a millisecond or less
-SHORT_KEYS: Final = 64  # of a range whose names are taken, however few of them are wanted
-_FEW_KEYS: Final = 16  # so many are decoded at once: their readers look at them more than once
+_FEW_KEYS: Final = 16  # so many are sooner decoded than narrowed
 
 
 def evaluate(
@@ -50,7 +49,7 @@ def evaluate(
         return _evaluate_key(index, request, current, at)
     if at:
         count, kvs = _fetch_past(index, request, at, history)
-    elif (names := index.order.few(request.key, request.range_end, SHORT_KEYS)) is not None:
+    elif (names := index.order.few(request.key, request.range_end, KEYS_PER_STEP)) is not None:
         count = len(names)
         start, stop = fetch_window(request, 0, count)
         kvs = index.fetch(names[start:stop])
@@ -129,8 +128,9 @@ def fetch_window(request: Range, first: int, last: int) -> tuple[int, int]:
 
 def arrange(request: Range, current: int, count: int, fetched: Sequence[KeyValue]) -> RangeResult:
     """Filter, sort and cut what was fetched in key order."""
-    if isinstance(fetched, Listing) and len(fetched) > _FEW_KEYS and is_plain(request):
-        listing = fetched.without_values() if request.keys_only else fetched
+    if isinstance(fetched, Listing) and request.sort_target != SortTarget.VALUE:
+        listing = fetched if is_plain(request) else fetched.at(_chosen(request, fetched))
+        listing = listing.without_values() if request.keys_only else listing
         return cut_listing(request, current, count, listing)
     kvs = filtered(request, narrowed(request, fetched))
     if _has_coded_order(request, kvs):
@@ -145,7 +145,7 @@ def is_plain(request: Range) -> bool:
 
 
 def cut_listing(request: Range, current: int, count: int, listing: Listing) -> RangeResult:
-    """The answer to a plain request."""
+    """The answer, of versions that are filtered and in its order."""
     more = 0 < request.limit < len(listing)
     return RangeResult(current, listing.part(0, request.limit) if more else listing, count, more)
 
@@ -157,21 +157,30 @@ def narrowed(request: Range, kvs: Sequence[KeyValue]) -> Sequence[KeyValue]:
     """
     if not isinstance(kvs, Listing) or len(kvs) <= _FEW_KEYS:
         return kvs
-    places: Sequence[int] = range(len(kvs))
+    places = _chosen(request, kvs)
+    return kvs if len(places) == len(kvs) else kvs.at(sorted(places))
+
+
+def _chosen(request: Range, listing: Listing) -> Sequence[int]:
+    """The places of those that are in the answer or tell `more`, in its order. If that is by value:
+    of all that pass the filters."""
+    places: Sequence[int] = range(len(listing))
     for target, least, most in (
         (SortTarget.CREATE, request.min_create_revision, request.max_create_revision),
         (SortTarget.MOD, request.min_mod_revision, request.max_mod_revision),
     ):
         if least or most:
-            numbers, least, most = _numbers(kvs, target), least or -_ANY, most or _ANY
+            numbers, least, most = _numbers(listing, target), least or -_ANY, most or _ANY
             places = [place for place in places if least <= numbers[place] <= most]
-    if request.sort_target in _NUMBER_AT and 0 < request.limit < len(places):
-        descends = request.sort_order == SortOrder.DESCEND
-        number = _numbers(kvs, request.sort_target).__getitem__
-        places = sorted(sorted(places, key=number, reverse=descends)[: request.limit + 1])
-    if len(places) == len(kvs):
-        return kvs
-    return Listing([kvs.keys[place] for place in places], [kvs.records[place] for place in places])
+    if request.sort_target == SortTarget.VALUE:
+        return places
+    descends = request.sort_order == SortOrder.DESCEND
+    if request.sort_target in _NUMBER_AT:
+        number = _numbers(listing, request.sort_target).__getitem__
+        places = sorted(places, key=number, reverse=descends)
+    elif descends:
+        places = places[::-1]
+    return places[: request.limit + 1] if request.limit > 0 else places
 
 
 def _numbers(listing: Listing, target: int) -> list[int]:

@@ -146,3 +146,5 @@ def test_keys_are_chosen_by_their_records_as_by_their_versions(seed):
         assert ranges.arrange(request, 9, KEYS, listing) == wanted
     oldest = Range(b"0", b"\0", 1, 0, SortOrder.ASCEND, SortTarget.CREATE)
     assert len(ranges.narrowed(oldest, listing)) == 2
+    last = Range(b"0", b"\0", 2, 0, SortOrder.DESCEND, SortTarget.KEY)
+    assert list(ranges.narrowed(last, listing)) == list(listing[-3:])
