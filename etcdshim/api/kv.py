@@ -24,6 +24,7 @@ from etcdshim.api.checks import (
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.large_put import AnyPut
 from etcdshim.api.long_lists import LongLists
+from etcdshim.api.repeated_lists import RepeatedLists
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
@@ -62,11 +63,12 @@ class KvService:
         "_headers",
         "_large_writes",
         "_limits",
-        "_lists",
         "_quota",
         "_responses",
         "_size",
         "fetches",
+        "lists",
+        "repeated",
     )
 
     def __init__(
@@ -79,7 +81,8 @@ class KvService:
         self._headers = headers
         self._responses = convert.Responses(headers)
         self.fetches = values.Fetches(backend, self._access)
-        self._lists = LongLists(backend)
+        self.lists = LongLists(backend)
+        self.repeated = RepeatedLists(backend.cached)
         self._large_writes = Places(
             limits.txn_operations_under_way,
             Bounds(size_bytes=limits.txn_waiting_bytes, seconds=limits.txn_waiting_seconds),
@@ -91,7 +94,7 @@ class KvService:
         """How many calls wait for their turn, by kind."""
         return {
             "get": self.fetches.waiting,
-            "list": self._lists.waiting,
+            "list": self.lists.waiting,
             "transaction": self._large_writes.waiting,
         }
 
@@ -105,7 +108,7 @@ class KvService:
             elif is_ahead([command], self._backend):
                 await catch_up(self._backend)
             if command.range_end:
-                return await self.list_here(command, call)
+                return await self.list_here(command, call, [])
             if self._gate.accounts.enabled:
                 await self._access.admit(command, call)
             found = await self.fetches.get(command, self._backend.range(command), call)
@@ -191,15 +194,25 @@ class KvService:
         if cost and not self._backend.has_room(cost):
             await self._quota.refuse(cost)
 
-    async def list_here(self, command: Range, call: Call) -> Reply:
-        """Answer a list; all that it must see is applied here. Raises what the backend does."""
+    async def list_here(self, command: Range, call: Call, found: list[RangeResult]) -> Reply:
+        """Answer a list; all that it must see is applied here. `found` has what it has read in the
+        turn before, or nothing; it is emptied, so that who waits holds no keys. Raises what the
+        backend does."""
+        read, answer = partial(self._list, command, call), self._answer_range
+        if found and self._is_kept(command, found[0]) and admission.is_free():
+            return await self.lists.serve_short(found.pop(), read, answer, call)
+        found.clear()
         await admission.wait(call.deadline)
         if self._gate.accounts.enabled:
             await self._access.admit(command, call)
-        read, answer = partial(self._list, command, call), self._answer_range
         if self._backend.is_long(command):
-            return await self._lists.serve((command,), read, answer, call)
-        return await self._lists.serve_short(self._backend.range(command), read, answer, call)
+            return await self.lists.serve((command,), read, answer, call)
+        return await self.lists.serve_short(self._backend.range(command), read, answer, call)
+
+    def _is_kept(self, command: Range, found: RangeResult) -> bool:
+        """Whether no compaction can have dropped its large values."""
+        revision = command.revision if command.revision > 0 else found.revision
+        return self._backend.compact_revision <= revision
 
     async def _list(self, command: Range, call: Call) -> RangeResult:
         if self._backend.is_long(command):
@@ -231,7 +244,7 @@ class KvService:
             each if type(each) is Range else Range(each.key, each.range_end)
             for each in ranges_of(command)
         ]
-        return await self._lists.serve(ranges, read, self.answer_txn, call)
+        return await self.lists.serve(ranges, read, self.answer_txn, call)
 
     async def _write(self, request: pb.TxnRequest, call: Call) -> TxnResult:
         command = check_txn(request, self._limits.max_txn_ops)
@@ -255,7 +268,9 @@ class KvService:
     async def _long(self, result: RangeResult | DeleteResult | TxnResult) -> Reply:
         await answer_size.check(result, self._limits)
         header = self._headers.encoded(result.revision)
-        return await long_answers.answer(self._backend, header, result)
+        is_repeated = isinstance(result, RangeResult) and self.repeated.note(result)
+        repeated = self.repeated if is_repeated else None
+        return await long_answers.answer(self._backend, header, result, repeated)
 
     async def _load(self, result: Result) -> convert.Loaded:
         return await values.load_all(self._backend, result)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, TypeAlias
 
 from etcdshim.api import convert, key_value, long_work, values
+from etcdshim.api.repeated_lists import RepeatedLists
 from etcdshim.backend import Backend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import InParts
@@ -47,20 +48,25 @@ def is_long(result: Result) -> bool:
     return isinstance(result, TxnResult) and any(map(is_long, result.responses))
 
 
-async def answer(backend: Backend, header: bytes, result: _WithKeys) -> InParts:
-    """`header` is the answer's first field. Raises what `Backend.load` raises."""
+async def answer(
+    backend: Backend, header: bytes, result: _WithKeys, repeated: RepeatedLists | None = None
+) -> InParts:
+    """`header` is the answer's first field; `repeated` is given for a list that it has noted.
+    Raises what `Backend.load` raises."""
     whole = InParts(header)
-    whole.parts += await _fields(backend, result)
+    whole.parts += await _fields(backend, result, repeated)
     return whole
 
 
-async def _fields(backend: Backend, result: _WithKeys) -> list[bytes]:
+async def _fields(
+    backend: Backend, result: _WithKeys, repeated: RepeatedLists | None = None
+) -> list[bytes]:
     """All but the header."""
     if isinstance(result, RangeResult):
         if result.finish is not None:
             result = await _finished(backend, result, result.finish)
         counts = pb.RangeResponse(more=result.more, count=result.count).SerializeToString()
-        return [counts, *await keys(backend, convert.KVS_TAG, result.kvs)]
+        return [*await keys(backend, convert.KVS_TAG, result.kvs, repeated), counts]
     if isinstance(result, DeleteResult):
         counts = pb.DeleteRangeResponse(deleted=result.deleted).SerializeToString()
         return [counts, *await keys(backend, _PREVIOUS, result.prev_kvs)]
@@ -91,7 +97,9 @@ async def _finished(backend: Backend, result: RangeResult, request: Range) -> Ra
     return ranges.finish(result, kept)
 
 
-async def keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[bytes]:
+async def keys(
+    backend: Backend, tag: bytes, kvs: Sequence[KeyValue], repeated: RepeatedLists | None = None
+) -> list[bytes]:
     """A list's fields with this tag. Raises what `Backend.load` raises."""
     parts: list[bytes] = []
     for start in range(0, len(kvs), _PIECE_KEYS):
@@ -99,7 +107,11 @@ async def keys(backend: Backend, tag: bytes, kvs: Sequence[KeyValue]) -> list[by
             await long_work.others_first()
         stop, done = start + _PIECE_KEYS, 0
         if isinstance(kvs, Listing):
-            first, done = key_value.first_fields(tag, kvs.part(start, stop), backend.cached)
+            part = kvs.part(start, stop)
+            if repeated is None:
+                first, done = key_value.first_fields(tag, part, backend.cached)
+            else:
+                first, done = repeated.first_fields(part)
             parts.append(first)
         for place, (piece, coded) in enumerate(_pieces(kvs[start + done : stop])):
             if place:

@@ -7,7 +7,7 @@ crowd of clients that want everything.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Final, TypeVar
 
@@ -15,13 +15,15 @@ from etcdshim.api import answer_size
 from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
-from racos.mvcc.command import Range, RangeResult, TxnResult
+from racos.mvcc.command import KeyValue, Range, RangeResult, TxnResult
+from racos.mvcc.listing import Listing
 from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
 
 __all__ = ["LongLists"]
 
 AT_ONCE: Final = 4  # of one size; large values take a round trip for each piece
 PAGES_BYTES: Final = 16 << 20  # of lists that are read in one step, together
+SHORT_KEYS_MAX: Final = 16  # so many short keys and values need no place
 _KEY_BYTES: Final = 2048  # of an answer take as long as a key
 _FEW_KEYS: Final = 32  # an answer of so many is made even for a client that has others unread
 # A list that takes a second, and so much for each key, holds up no others any more: its client may
@@ -44,6 +46,16 @@ class LongLists:
     @property
     def waiting(self) -> int:
         return sum(each.waiting for each in self._places.values())
+
+    def is_at_hand(self, kvs: Sequence[KeyValue], call: Call) -> bool:
+        """Whether an answer of these may be made in one go. It would leave its place before anybody
+        else could look for one, so it takes none."""
+        if len(kvs) <= SHORT_KEYS_MAX:
+            return True
+        if not isinstance(kvs, Listing) or kvs.has_coded():
+            return False
+        keys = kvs.stored_bytes() // _KEY_BYTES
+        return keys <= _FEW_KEYS or self._of(keys).is_free(call)
 
     async def serve(
         self,

@@ -14,8 +14,9 @@ from etcdshim.api.checks import check_range, is_read_only
 from etcdshim.api.convert import KVS_TAG, to_range
 from etcdshim.api.handover import failure_of, ordinary, parsed
 from etcdshim.api.header import Headers, check_call
-from etcdshim.api.key_value import around_value, messages
+from etcdshim.api.key_value import around_value, first_fields, messages
 from etcdshim.api.kv import KvService
+from etcdshim.api.long_lists import SHORT_KEYS_MAX
 from etcdshim.api.plain_txn import gets, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
@@ -27,6 +28,7 @@ from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall
 from etcdshim.rpc.wire import frame, frame_head, pack_prefix
 from racos.mvcc.command import KeyValue, Range, RangeResult, Txn, TxnResult
 from racos.mvcc.encoding import decode_record
+from racos.mvcc.listing import Listing
 from racos.mvcc.txn_bytes import ONLY_KEY
 from racos.varint import SHORT, varint
 
@@ -37,7 +39,6 @@ _MORE, _COUNT = b"\x18\x01", b"\x20"  # of a RangeResponse
 _ONE_KEY: Final = _COUNT + b"\x01"
 # Of a transaction. A barrier lets all go on at once: those with more take turns (`admission`).
 _GETS_MAX: Final = 4
-_LIMIT_MAX: Final = 16  # of a list: so many short keys and values need no place (`long_lists`)
 
 
 class PlainReads:
@@ -106,9 +107,10 @@ class PlainReads:
         return self._wait(reads, call)
 
     def _range_with_options(self, call: UnaryCall) -> bool:
-        command = _short(call.message)
-        if command is None:
+        request = parsed(pb.RangeRequest, call.message)
+        if request is None:
             return False
+        command = to_range(request)
         check_call(call, self._backend)
         check_range(command)
         call.answer = partial(self._answer, command)
@@ -187,48 +189,56 @@ class PlainReads:
         if outcome is not None:
             raise failure_of(outcome)
         try:
-            answer = self._at_once(command, call)
+            result = self._read(command, call)
+            answer = None if result is None else self._written(command, result, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return self._later(command, call) if answer is None else answer
+        return self._later(command, call, result) if answer is None else answer
 
     def _answer_all(
         self, commands: Sequence[Range], burst: Burst, _outcome: None
     ) -> Sequence[Answer | None]:
-        return list(map(self._at_once, commands, repeat(burst)))
+        answers: list[Answer | None] = []
+        for command in commands:
+            result = self._read(command, burst)
+            answers.append(None if result is None else self._written(command, result, burst))
+        return answers
 
     def _answer_apart(self, call: UnaryCall, outcome: Any) -> Coroutine[Any, Any, Answer]:
         if outcome is not None:
             raise failure_of(outcome)
         return self._later(to_range(pb.RangeRequest.FromString(call.message)), call)
 
-    def _at_once(self, command: Range, call: Call) -> Answer | None:
+    def _read(self, command: Range, call: Call) -> RangeResult | None:
         """None if it takes a wait. Raises what the backend does."""
         if not self._may_read((command,), call):
             return None
-        if command.range_end:
-            return self._list(command)
-        result = self._backend.range(command)
+        if command.range_end and (not admission.is_free() or self._backend.is_long(command)):
+            return None
+        return self._backend.range(command)
+
+    def _written(self, command: Range, result: RangeResult, call: Call) -> Answer | None:
+        """None if it takes a wait."""
         header = self._headers.encoded(result.revision)
-        return self._at_hand(header, result.kvs[0]) if result.kvs else _none(header, result)
-
-    def _list(self, command: Range) -> bytes | None:
-        if not admission.is_free() or self._backend.is_long(command):
+        if not result.kvs:
+            return _none(header, result)
+        if not command.range_end:
+            return self._at_hand(header, result.kvs[0])
+        kvs = result.kvs
+        if result.finish is not None or not self._kv.lists.is_at_hand(kvs, call):
             return None
-        result = self._backend.range(command)
-        if result.finish is not None:
-            return None
-        parts = [self._headers.encoded(result.revision)]
-        for message in messages([kv.key for kv in result.kvs], result.kvs, self._backend.cached):
-            if message is None:
-                return None
-            parts += (KVS_TAG, SHORT[len(message)], message)
-        count = _COUNT + varint(result.count) if result.count else b""
-        return frame(b"".join((*parts, _MORE if result.more else b"", count)))
+        if self._kv.repeated.note(result):
+            fields, count = self._kv.repeated.first_fields(cast("Listing", kvs))
+        else:
+            fields, count = first_fields(KVS_TAG, kvs, self._backend.cached)
+        end = (_MORE if result.more else b"") + _COUNT + varint(result.count)
+        return _framed(header, fields, end) if count == len(kvs) else None
 
-    def _later(self, command: Range, call: UnaryCall) -> Coroutine[Any, Any, Answer]:
+    def _later(
+        self, command: Range, call: UnaryCall, result: RangeResult | None = None
+    ) -> Coroutine[Any, Any, Answer]:
         if command.range_end:
-            return ordinary(self._kv.list_here, command, call)
+            return ordinary(self._kv.list_here, command, call, [] if result is None else [result])
         return self._fetch(command, call)
 
     async def _fetch(self, command: Range, call: UnaryCall) -> Answer:
@@ -286,19 +296,19 @@ def _get_of(key: bytes) -> Range:
 
 
 def _short(message: bytes) -> Range | None:
-    """The command of a RangeRequest that asks for a few keys at most. To find out how many any
-    other has would slow down those with many."""
+    """The command of a RangeRequest that asks for a few keys at most. No other is for a burst: that
+    makes all its answers before it sees whether the client takes any."""
     request = parsed(pb.RangeRequest, message)
     if request is None:
         return None
-    if request.range_end and not (request.count_only or 0 < request.limit <= _LIMIT_MAX):
+    if request.range_end and not (request.count_only or 0 < request.limit <= SHORT_KEYS_MAX):
         return None
     return to_range(request)
 
 
 def _none(header: bytes, result: RangeResult) -> bytes:
-    """The answer to a get without the key: that may be counted only, or filtered."""
-    return frame(header + _ONE_KEY if result.count else header)
+    """The answer without a key: they may be counted only, or filtered."""
+    return frame(header + _COUNT + varint(result.count) if result.count else header)
 
 
 def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:
@@ -306,11 +316,15 @@ def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:
     before, after = around_value(kv, len(value))
     kv_bytes = len(before) + len(value) + len(after)
     start = b"".join((header, KVS_TAG, varint(kv_bytes), before))
-    after += _ONE_KEY
-    head = frame_head(len(start) + len(value) + len(after))
-    if len(value) < JOINED_BYTES_MAX:
-        return b"".join((head, start, value, after))
-    return [head + start, value, after]
+    return _framed(start, value, after + _ONE_KEY)
+
+
+def _framed(start: bytes, body: bytes, end: bytes) -> Answer:
+    """A large body is not copied."""
+    head = frame_head(len(start) + len(body) + len(end))
+    if len(body) < JOINED_BYTES_MAX:
+        return b"".join((head, start, body, end))
+    return [head + start, body, end]
 
 
 def _get_at(_outcome: None, _place: int) -> None:
