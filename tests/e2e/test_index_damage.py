@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
+import grpc
 import pytest
 
 from cluster.members import add, remove
@@ -154,6 +155,19 @@ def test_a_damaged_value_found_by_a_read_is_never_served(spec: ClusterSpec, data
             assert process.stderr is not None
             assert "index is damaged" in process.stderr.read()
     assert served in ([], [value(number) for number in range(VALUES)])
+    check(spec, data)
+
+
+@pytest.mark.parametrize("options", [{}, {"serializable": True}, {"revision": 300}], ids=str)
+def test_nor_is_one_that_rots_while_the_node_runs(spec: ClusterSpec, data: Path, options) -> None:
+    """A start finds most damage by itself, so that no read meets it."""
+    with serving(flags(spec, data)) as process, channel(spec.nodes[0].endpoint) as opened:
+        bytes_flipped(data / "index")
+        with pytest.raises(grpc.RpcError) as refused:
+            Client(opened).range(key=b"key/", range_end=b"key0", **options)
+        assert refused.value.code() == grpc.StatusCode.UNAVAILABLE
+        assert process.wait(10) == 70
+        assert "index is damaged" in process.stderr.read().splitlines()[-1]
     check(spec, data)
 
 
