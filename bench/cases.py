@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .draws import DISTRIBUTIONS, LATEST, UNIFORM, ZIPFIAN
-from .recipes import BULK_PUTS, LIMIT, RECIPES, SCAN_AVERAGE, VALUE_MIN
+from .recipes import BULK_PUTS, LIMIT, POLLED, POLLS_PER_PUT, RECIPES, SCAN_AVERAGE, VALUE_MIN
 
 if TYPE_CHECKING:
     from .fill import Filling
@@ -26,6 +26,7 @@ TXN: Final = "txn"
 STM: Final = "stm"
 BULK: Final = "bulk"
 PAGE: Final = "page"
+POLL: Final = "poll"
 COUNT: Final = "count"
 WATCH: Final = "watch"
 WATCH_CREATE: Final = "watch-create"
@@ -37,6 +38,8 @@ KUBE: Final = "kube"
 PAUSE_PERIOD_MS: Final = 100  # that of Linux's CPU limits
 
 _UNITS: Final = {"": 1, "b": 1, "k": 2**10, "kib": 2**10, "m": 2**20, "mib": 2**20}
+_POLL_PUTS: Final = 1 / (POLLS_PER_PUT + 1)
+_POLL_MOVED: Final = _POLL_PUTS + (1 - _POLL_PUTS) * POLLED
 
 
 class _Kind(NamedTuple):
@@ -71,6 +74,7 @@ _KINDS: Final = {
     STM: _Kind("two keys read and put", 256, 100, 4.0, 2.0, filled=False, changes=False),
     BULK: _Kind(f"transaction of {BULK_PUTS} puts", 256, 16, BULK_PUTS, BULK_PUTS, filled=False),
     PAGE: _Kind(f"page of {LIMIT} keys", 256, 8, moved=LIMIT, changes=False),
+    POLL: _Kind(f"list of {POLLED} keys, 10% put", 256, 32, _POLL_MOVED, _POLL_PUTS, changes=False),
     COUNT: _Kind("exact count of all keys", 256, 8, moved=0.0, changes=False),
     "mixed": _mix("mixed", "70% get, 30% put", UNIFORM),
     "ycsb-a": _mix("ycsb-a", "YCSB A", ZIPFIAN),
@@ -101,6 +105,7 @@ _KEY_SPACE_BYTES: Final = 64 * 2**20  # fewer keys for large values, lest fillin
 _COLD_BYTES: Final = 512 * 2**20
 _LEASES_USUAL: Final = 1000
 _KUBE_USUAL: Final = 2000  # objects
+_POLLED_USUAL: Final = 1600  # keys, in all lists together
 _WATCHED_USUAL: Final = 800  # keys, all of whose history each watch of the past goes through
 # So many small keys are put by transactions, lest filling takes longer than measuring.
 _FILL_MANY: Final = 20_000
@@ -276,6 +281,8 @@ class Case:
             return _KUBE_USUAL
         if self.workload == WATCH_GET:
             return _WATCHED_USUAL
+        if self.workload == POLL:
+            return _POLLED_USUAL
         return min(_KEYS, max(1, _KEY_SPACE_BYTES // max(1, self.size)))
 
     @property
@@ -323,6 +330,7 @@ class Case:
         from .mixes import Mix
         from .pages import Counts, Pages
         from .pairs import Pairs
+        from .polls import Polls
         from .swaps import Swaps
         from .watching import Creations, Replays
         from .workload import Gets, Puts, Rewrites
@@ -344,6 +352,7 @@ class Case:
             STM: Pairs,
             BULK: Bulk,
             PAGE: Pages,
+            POLL: Polls,
             COUNT: Counts,
             WATCH: Puts,
             WATCH_CREATE: Creations,

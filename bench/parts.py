@@ -53,7 +53,7 @@ SERVICES: Final = (
     Part("kube", ("kube:1k:100",)),
     Part("stm", ("stm:256:100",)),
     Part("bursts", ("bulk:256:16", "watch:256:1000,rate=500"), shared=False),
-    Part("scans", ("ycsb-e:1k:32",)),
+    Part("scans", ("ycsb-e:1k:32", "poll:256:32")),
     Part("open", ("put:256:400,rate=1000", "put:256:400,rate=4000", "get:256:400,rate=8000")),
 )
 SUITES: Final = {"full": FULL, "services": SERVICES}

@@ -6,6 +6,8 @@ from typing import Final, NamedTuple
 
 VALUE_MIN: Final = 8  # bytes; a shorter value cannot tell which one it is
 LIMIT: Final = 500  # keys of a page: what Kubernetes' clients ask for
+POLLED: Final = 100  # keys of a list that is asked for again and again
+POLLS_PER_PUT: Final = 9
 BULK_PUTS: Final = 100  # of a transaction; servers allow 128
 SCAN_MAX: Final = 100  # keys; YCSB draws the length of a scan evenly from 1 to this
 SCAN_AVERAGE: Final = (1 + SCAN_MAX) / 2

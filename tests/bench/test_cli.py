@@ -159,7 +159,7 @@ def test_plain_copies_beside_fragments(tmp_path: Path) -> None:
 def test_many_workloads_against_endpoints(etcd: Supervisor, tmp_path: Path) -> None:
     report = tmp_path / "report.json"
     cases = ("mixed:64:4", "ycsb-d:64:4", "ycsb-f:64:4:uniform", "txn:64:4", "page:64:2")
-    cases += ("stm:64:4",)
+    cases += ("stm:64:4", "poll:64:4")
     result = invoke(
         *("compare", *(f"--workload={case}" for case in cases), "--keys", "600"),
         *("--endpoints", ",".join(etcd.endpoints()), "--only", "etcd", "--processes", "2"),
