@@ -54,13 +54,9 @@ def fields(tag: bytes, kvs: Sequence[KeyValue], loaded: Mapping[CodedValue, byte
     return b"".join(parts)
 
 
-def first_fields(tag: bytes, kvs: Sequence[KeyValue], load: _Load) -> tuple[bytes, int]:
+def first_fields(tag: bytes, listing: Listing, load: _Load) -> tuple[bytes, int]:
     """As `fields`, up to the first key of which `messages` makes none; and of how many keys."""
-    if isinstance(kvs, Listing):
-        each = messages(kvs.keys, kvs.records, load)
-    else:
-        each = messages([kv.key for kv in kvs], kvs, load)
-    found = list(iter(each.__next__, None))
+    found = list(iter(messages(listing.keys, listing.records, load).__next__, None))
     parts = [tag] * (3 * len(found))
     parts[1::3] = [SHORT[len(message)] for message in found]
     parts[2::3] = found

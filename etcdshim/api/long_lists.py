@@ -7,7 +7,7 @@ crowd of clients that want everything.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Final, TypeVar
 
@@ -15,7 +15,7 @@ from etcdshim.api import answer_size
 from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
-from racos.mvcc.command import KeyValue, Range, RangeResult, TxnResult
+from racos.mvcc.command import Range, RangeResult, TxnResult
 from racos.mvcc.listing import Listing
 from racos.mvcc.ranges import KEYS_PER_STEP, fetch_window
 
@@ -47,12 +47,12 @@ class LongLists:
     def waiting(self) -> int:
         return sum(each.waiting for each in self._places.values())
 
-    def is_at_hand(self, kvs: Sequence[KeyValue], call: Call) -> bool:
+    def is_at_hand(self, kvs: Listing, call: Call) -> bool:
         """Whether an answer of these may be made in one go. It would leave its place before anybody
         else could look for one, so it takes none."""
         if len(kvs) <= SHORT_KEYS_MAX:
             return True
-        if not isinstance(kvs, Listing) or kvs.has_coded():
+        if kvs.has_coded():
             return False
         keys = kvs.stored_bytes() // _KEY_BYTES
         return keys <= _FEW_KEYS or self._of(keys).is_free(call)

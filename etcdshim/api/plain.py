@@ -1,9 +1,9 @@
 """Plain calls: answered without coroutines and futures, and most without message objects.
 
-A put of a key and a value, maybe with a lease, a read of a few keys, and a transaction about a few
-single keys are nearly all that clients ask for. `plain_reads` and `plain_writes` take such calls,
-with the checks of `kv`. Whatever else a request says, and one that may be too large or find no
-room, is left to the ordinary code there: then nothing was done here.
+A put of a key and a value, maybe with a lease, a read, and a transaction about a few single keys
+are nearly all that clients ask for. `plain_reads` and `plain_writes` take such calls, with the
+checks of `kv`. Whatever else a request says, and one that may be too large or find no room, is left
+to the ordinary code there: then nothing was done here. A read that takes steps goes on there.
 
 Each route says whether the call, or all of a burst, is plain, and was taken. Nobody is refused here
 for who it is, as this member may not know all yet.

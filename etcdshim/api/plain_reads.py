@@ -224,11 +224,11 @@ class PlainReads:
             return _none(header, result)
         if not command.range_end:
             return self._at_hand(header, result.kvs[0])
-        kvs = result.kvs
+        kvs = Listing.of(result.kvs)
         if result.finish is not None or not self._kv.lists.is_at_hand(kvs, call):
             return None
         if self._kv.repeated.note(result):
-            fields, count = self._kv.repeated.first_fields(cast("Listing", kvs))
+            fields, count = self._kv.repeated.first_fields(kvs)
         else:
             fields, count = first_fields(KVS_TAG, kvs, self._backend.cached)
         end = (_MORE if result.more else b"") + _COUNT + varint(result.count)
