@@ -224,8 +224,10 @@ class PlainReads:
             return _none(header, result)
         if not command.range_end:
             return self._at_hand(header, result.kvs[0])
+        if result.finish is not None:
+            return None
         kvs = Listing.of(result.kvs)
-        if result.finish is not None or not self._kv.lists.is_at_hand(kvs, call):
+        if not self._kv.lists.is_at_hand(kvs, call):
             return None
         if self._kv.repeated.note(result):
             fields, count = self._kv.repeated.first_fields(kvs)

@@ -43,7 +43,7 @@ class RepeatedLists:
             self._first_keys.add(first)
             return False
         room = _LIST_BYTES_MAX - _ENTRY_BYTES * len(kvs.keys)
-        return room > 0 and 2 * kvs.stored_bytes() <= room  # a long one is not gone through
+        return room > 0 and 2 * kvs.size_bytes() <= room  # a long one is not gone through
 
     def first_fields(self, listing: Listing) -> tuple[bytes, int]:
         """As `key_value.first_fields`, of a RangeResponse."""

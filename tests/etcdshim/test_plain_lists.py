@@ -110,8 +110,8 @@ async def test_from_the_third_time_on_only_what_has_changed_is_written(keys, wri
 
 @pytest.mark.parametrize(
     ("request_", "size", "keys"),
-    [(get(b"k", range_end=b"l", limit=50), 10, 50), (ALL, 1000, 2000)],
-    ids=["a page", "too large"],
+    [(get(b"k", range_end=b"l", limit=50), 10, 50), (ALL, 1000, 2000), (ALL, 1001, 2000)],
+    ids=["a page", "too large", "too large, coded"],
 )
 async def test_some_push_no_others_out(request_, size, keys, written):
     client, small = filled(2000, size), get(b"k1", range_end=b"k101")
