@@ -10,20 +10,22 @@ compaction takes its time (`compaction`); what is returned here never depends on
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from heapq import merge
-from itertools import chain, filterfalse, groupby, islice
+from itertools import chain, compress, filterfalse, groupby, islice
 from operator import itemgetter
 from typing import NamedTuple, TypeAlias, cast
 
 from xxhash import xxh3_64_intdigest
 
+from racos.mvcc.bookmarks import Bookmarks
 from racos.mvcc.burial import Burial, Part
 from racos.mvcc.changes import Written
 from racos.mvcc.coded_pasts import CodedPasts
 from racos.mvcc.command import CodedValue, KeyValue, Puts, Value
 from racos.mvcc.encoding import (
+    AGE_BYTES,
     CODED,
     CODED_DIGEST,
     FINAL_NUMBER,
@@ -33,7 +35,6 @@ from racos.mvcc.encoding import (
     PAST,
     RECORD_BYTES,
     after,
-    behind_past,
     coded_name,
     decode_coded,
     decode_record,
@@ -44,6 +45,7 @@ from racos.mvcc.encoding import (
     past_bound,
     past_key,
     past_of,
+    pasts_of,
     record_fields,
     record_head,
     split_past_key,
@@ -54,7 +56,6 @@ from racos.mvcc.order import FROM_KEY, Order
 from racos.mvcc.pace import Pace
 from racos.mvcc.records import CACHE_BYTES, Records
 from racos.mvcc.shelf import Shelf
-from racos.mvcc.steps import Steps, finish
 from racos.mvcc.sums import Sums, hash_all, version_hash
 from racos.mvcc.usage import Usage
 
@@ -77,6 +78,15 @@ class Replaced(NamedTuple):
     until: int  # the revision that made it a past one; 0 if it is the present one
 
 
+class KeysAt(NamedTuple):
+    """A part of a range at an old revision."""
+
+    names: list[bytes]  # of the keys that were live then, in order
+    rest: bytes | None  # where the next part begins; None if this is the last
+    pasts: int  # so many of its keys have past versions
+    born: int  # and so many were created since
+
+
 class KeyIndex:
     """All versions of all keys that are still readable. Writes must come in revision order."""
 
@@ -86,6 +96,7 @@ class KeyIndex:
         "_number",
         "_records",
         "_shelf",
+        "bookmarks",
         "coded_pasts",
         "get",
         "get_all",
@@ -115,6 +126,7 @@ class KeyIndex:
         self._records = Records(shelf, cache_bytes)
         self.order = Order(shelf)
         self.coded_pasts = CodedPasts(shelf)
+        self.bookmarks = Bookmarks()
         # The key's present version, None if it is not live; `peek` is for those who pass by once.
         self.get = self._records.get
         self.get_all = self._records.get_all
@@ -379,16 +391,18 @@ class KeyIndex:
         kv = self.get(key)
         if kv is not None and kv.mod_revision <= revision:
             return kv
-        past = self._past_at(key, revision)
-        return past if past is not None and past.version else None
+        (record,) = self.past_records((key,), revision)
+        return None if record is None else decode_record(key, record)
 
-    def _past_at(self, key: bytes, revision: int) -> KeyValue | None:
-        """The newest past version at or below `revision`, which may be a tombstone."""
+    def past_records(self, names: Sequence[bytes], revision: int) -> list[bytes | None]:
+        """Of keys in order that had no version at `revision` that is still the present one: the
+        record that they had then, None if they were not live."""
+        if not names:
+            return []
         self.settle()
-        found = self._shelf.scan(past_of(key), past_key(key, revision + 1, 0), reverse=True)
-        for _, data in found:
-            return decode_record(key, data)
-        return None
+        starts, age = pasts_of(names), version_age(revision + 1, 0)
+        found = self._shelf.lasts(starts, [start + age for start in starts])
+        return [record if record and record_fields(record)[2] else None for record in found]
 
     def changes(
         self, key: bytes, revision: int, count: int
@@ -429,19 +443,16 @@ class KeyIndex:
         present = self._records.peek_all(live)
         if len(live) < len(names):
             present = list(map(dict(zip(live, present, strict=True)).get, names))
-        records = [
-            record
-            if record and record_fields(record)[1] <= revision
-            else self._record_at(name, revision)
-            for name, record in zip(names, present, strict=True)
+        older = [
+            place
+            for place, record in enumerate(present)
+            if not record or record_fields(record)[1] > revision
         ]
-        return Listing(names, records)
-
-    def _record_at(self, name: bytes, revision: int) -> bytes:
-        kv = self._past_at(name, revision)
-        assert kv is not None, "nothing since was dropped"
-        assert kv.version, "the key was live then"
-        return encode_record(kv)
+        past = self.past_records([names[place] for place in older], revision)
+        assert all(past), "these keys were live then, and nothing since was dropped"
+        for place, record in zip(older, past, strict=True):
+            present[place] = record
+        return Listing(names, cast(list[bytes], present))
 
     def records(self, names: Sequence[bytes], *, apart: bool = False) -> list[bytes]:
         """What the shelf has of live keys, named in order. If they are `apart`, many others may be
@@ -457,73 +468,64 @@ class KeyIndex:
             return [] if kv is None else [kv]
         return self.slice(*self.order.span(key, range_end))[:]
 
+    def is_short(self, key: bytes, range_end: bytes, keys_max: int) -> bool:
+        """Whether a range with an end has at most so many live keys, and as many with a past."""
+        if self.order.few(key, range_end, keys_max) is None:
+            return False
+        return len(self._with_past(key, range_end, keys_max + 1)) <= keys_max
+
     def scan_short(
-        self, key: bytes, range_end: bytes, revision: int, keys_max: int, versions_max: int
+        self, key: bytes, range_end: bytes, revision: int, keys_max: int, pasts_max: int
     ) -> Listing | None:
-        """As `scan`, of a range with an end; None if it has more live keys, or more past versions,
-        than so many. Of these only the names are gone through."""
-        names = self.order.few(key, range_end, keys_max)
-        if names is None:
+        """As `scan`, of a range with an end; None if it has more live keys, or more keys with a
+        past, than so many."""
+        live = self.order.few(key, range_end, keys_max)
+        if live is None:
             return None
-        self.settle()
-        past = self._shelf.keys(past_bound(key), _past_end(range_end))
-        entries = list(islice(past, versions_max + 1))
-        if len(entries) > versions_max:
+        pasts = self._with_past(key, range_end, pasts_max + 1)
+        if len(pasts) > pasts_max:
             return None
-        present = zip(names, self.records(names), strict=True)
+        present = zip(live, self.records(live), strict=True)
         found = {name: each for name, each in present if record_fields(each)[1] <= revision}
-        last = {
-            prefix: entry
-            for entry, (prefix, written) in zip(entries, map(split_past_key, entries), strict=True)
-            if written <= revision
-        }
-        older = {name: last[each] for each in last if (name := key_of_past(each)) not in found}
-        if older:
-            records = zip(older, self._shelf.many([*older.values()]), strict=True)
-            found |= {name: each for name, each in records if each and record_fields(each)[2]}
+        older = list(filterfalse(found.__contains__, pasts))
+        past = zip(older, self.past_records(older, revision), strict=True)
+        found |= {name: each for name, each in past if each}
         names = sorted(found)
         return Listing(names, [found[name] for name in names])
 
     def scan(self, key: bytes, range_end: bytes, revision: int) -> list[KeyValue]:
-        """The range as it was at an old `revision`, in key order; O(versions in range)."""
+        """The range as it was at an old `revision`, in key order."""
         if not range_end:
             kv = self.at(key, revision)
             return [] if kv is None else [kv]
-        return finish(self.scan_in_steps(key, range_end, revision, EVERYTHING))
+        names = self.keys_at(key, range_end, revision, EVERYTHING).names
+        return list(self.fetch_at(names, revision)[:])
 
-    def scan_in_steps(
-        self, key: bytes, range_end: bytes, revision: int, entries_max: int
-    ) -> Steps[list[KeyValue]]:
-        """As `scan`, of a range with an end. Writes may go on between the steps: a version that is
-        not a present one any more when its turn comes is a past one later."""
-        if range_end != FROM_KEY and range_end <= key:
-            return []
-        live_end, past_end = _live_end(range_end), _past_end(range_end)
-        live: dict[bytes, KeyValue] = {}
-        past: dict[bytes, KeyValue] = {}
-        pace = Pace(self.usage)
-        for found, start, end in ((live, LIVE + key, live_end), (past, past_bound(key), past_end)):
-            cursor: bytes | None = start
-            while cursor is not None:
-                self.settle()
-                count = pace.step(entries_max)
-                some = list(islice(self._shelf.scan(cursor, end), count))
-                for entry, data in some:
-                    name = entry[1:]
-                    if found is past:
-                        name = key_of_past(split_past_key(entry)[0])
-                    kv = decode_record(name, data)
-                    if kv.mod_revision <= revision:
-                        found[name] = kv
-                cursor = some[-1][0] + b"\x00" if len(some) == count else None
-                if cursor is not None and found is past:
-                    # All of a key in one step: compaction may drop the rest of it before the next.
-                    cursor = behind_past(name)
-                    last = self._past_at(name, revision)
-                    if last is not None:
-                        past[name] = last
-                yield
-        return (yield from _visible(live, past, entries_max))
+    def keys_at(self, key: bytes, range_end: bytes, revision: int, count: int) -> KeysAt:
+        """Of the first part of a range with an end: at most `count` live keys, and as many with a
+        past. Each key is looked at whole, so that anything may be written between two parts."""
+        end = range_end
+        first, last = self.order.span(key, end)
+        live = list(self.order.names(first, min(last, first + count)))
+        if len(live) < last - first:
+            end = live[-1] + b"\x00"
+        pasts = self._with_past(key, end, count + 1)
+        if len(pasts) > count:
+            end = pasts.pop()
+            del live[bisect_left(live, end) :]
+        present = zip(live, self.records(live), strict=True)
+        names = [name for name, each in present if record_fields(each)[0] <= revision]
+        born = len(live) - len(names)
+        if others := list(filterfalse(set(names).__contains__, pasts)):
+            names += compress(others, self.past_records(others, revision))
+            names.sort()
+        return KeysAt(names, None if end == range_end else end, len(pasts), born)
+
+    def _with_past(self, key: bytes, range_end: bytes, count: int) -> list[bytes]:
+        """The first so many keys of a range that may have past versions."""
+        self.settle()
+        stems = self._shelf.stems(past_bound(key), _past_end(range_end), AGE_BYTES, count)
+        return list(map(key_of_past, stems))
 
     def versions(self, compact_revision: int) -> Iterator[KeyValue]:
         """Every version that is readable at or above `compact_revision`: keys in order, each key's
@@ -618,23 +620,6 @@ def _live_end(range_end: bytes) -> bytes:
 
 def _past_end(range_end: bytes) -> bytes:
     return after(PAST) if range_end == FROM_KEY else past_bound(range_end)
-
-
-def _visible(
-    live: Mapping[bytes, KeyValue], past: Mapping[bytes, KeyValue], keys_max: int
-) -> Steps[list[KeyValue]]:
-    """Of each key the newer version, unless it is a tombstone. Both are in key order."""
-    kvs: list[KeyValue] = []
-    names = map(itemgetter(0), groupby(merge(live, past)))
-    while part := list(islice(names, keys_max)):
-        for name in part:
-            kv = live.get(name) or past[name]
-            if name in past and kv.mod_revision < past[name].mod_revision:
-                kv = past[name]
-            if kv.version:
-                kvs.append(kv)
-        yield
-    return kvs
 
 
 def _readable(versions: list[KeyValue], compact_revision: int) -> list[KeyValue]:

@@ -7,13 +7,14 @@ written since, the one before. The store drops no version that such a reader may
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
-from typing import Final, TypeVar
+from functools import partial
+from typing import Final
 
 from racos.mvcc.command import KeyValue, Range, RangeResult
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.pastrange import is_short, keys_in_steps, read_if_short
 from racos.mvcc.ranges import KEYS_PER_STEP, arrange, fetch_window
-from racos.mvcc.rewind import rewind, scan_if_short
 from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
 
@@ -21,15 +22,13 @@ __all__ = ["KEYS_PER_STEP", "evaluate_in_steps", "fetch_in_steps", "is_long", "l
 
 _LOADED_PER_STEP: Final = 4096
 
-T = TypeVar("T")
-
 
 def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
     """Whether to answer in steps. `at` is as for `ranges.evaluate`."""
     if not request.range_end:
         return False
     if at and history.has_more_changes(at, KEYS_PER_STEP):
-        return True
+        return not is_short(index, request)
     if not index.order.reaches(request.range_end):
         return True
     start, stop = fetch_window(request, 0, KEYS_PER_STEP + 1)
@@ -42,8 +41,7 @@ def evaluate_in_steps(
     index: KeyIndex, request: Range, current: int, at: int, history: History
 ) -> Steps[RangeResult]:
     """As `ranges.evaluate`; `current` is the newest revision if `at`, the one to read, is 0."""
-    # Whether it is short is not known before it is read. Then it needs no pause.
-    if at and (short := scan_if_short(index, history, request, at)) is not None:
+    if at and (short := read_if_short(index, history, request, at)) is not None:
         wanted = short.part(*fetch_window(request, 0, len(short)))
         return arrange(request, current, len(short), wanted)
     count, parts = yield from fetch_in_steps(index, request, current, at, history)
@@ -55,7 +53,8 @@ def fetch_in_steps(
 ) -> Steps[tuple[int, Iterator[Sequence[KeyValue]]]]:
     """How many keys the range has, and the versions wanted, in key order: a step's worth each."""
     if at:
-        return (yield from _past(index, request, at, history))
+        past = yield from keys_in_steps(index, history, request, at, partial(fetch_window, request))
+        return past.keys, _fetched(index, past.names, at, past.gone)
     first, last = index.order.span(request.key, request.range_end)
     names = list(index.order.names(*fetch_window(request, first, last)))
     return last - first, _fetched(index, names, current)
@@ -68,24 +67,9 @@ def load_in_steps(index: KeyIndex, range_end: bytes) -> Steps[None]:
         yield
 
 
-def _past(
-    index: KeyIndex, request: Range, at: int, history: History
-) -> Steps[tuple[int, Iterator[Sequence[KeyValue]]]]:
-    past = yield from rewind(index, history, request, at, KEYS_PER_STEP)
-    if past is None:
-        kvs = yield from index.scan_in_steps(request.key, request.range_end, at, KEYS_PER_STEP)
-        return len(kvs), _parts(kvs, *fetch_window(request, 0, len(kvs)))
-    count = past.count
-    return count, _fetched(index, past.names(*fetch_window(request, 0, count)), at, past.gone)
-
-
 def _fetched(
     index: KeyIndex, names: list[bytes], revision: int, gone: Container[bytes] = ()
 ) -> Iterator[Sequence[KeyValue]]:
     """Each part when it is asked for."""
-    return (index.fetch_at(some, revision, gone) for some in _parts(names, 0, len(names)))
-
-
-def _parts(items: list[T], start: int, stop: int) -> Iterator[list[T]]:
-    for at in range(start, stop, KEYS_PER_STEP):
-        yield items[at : min(at + KEYS_PER_STEP, stop)]
+    parts = (names[at : at + KEYS_PER_STEP] for at in range(0, len(names), KEYS_PER_STEP))
+    return (index.fetch_at(some, revision, gone) for some in parts)

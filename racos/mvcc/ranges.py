@@ -9,6 +9,7 @@ order first, and sorts only those.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any, Final
 
@@ -17,7 +18,7 @@ from racos.mvcc.encoding import record_fields
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.listing import Listing
-from racos.mvcc.rewind import rewind, scan_if_short
+from racos.mvcc.pastrange import keys_in_steps, read_if_short
 from racos.mvcc.steps import finish as all_at_once
 
 SORT_KEYS: dict[int, Callable[[KeyValue], Any]] = {
@@ -98,15 +99,10 @@ def _fetch_past(
     index: KeyIndex, request: Range, at: int, history: History | None
 ) -> tuple[int, Sequence[KeyValue]]:
     """Count at an old revision, and the versions fetched."""
-    if history is not None:
-        if (short := scan_if_short(index, history, request, at)) is not None:
-            return len(short), short.part(*fetch_window(request, 0, len(short)))
-        past = all_at_once(rewind(index, history, request, at, KEYS_PER_STEP))
-        if past is not None:
-            return past.count, past.slice(*fetch_window(request, 0, past.count))
-    kvs = index.scan(request.key, request.range_end, at)
-    start, stop = fetch_window(request, 0, len(kvs))
-    return len(kvs), kvs[start:stop]
+    if history and (short := read_if_short(index, history, request, at)) is not None:
+        return len(short), short.part(*fetch_window(request, 0, len(short)))
+    past = all_at_once(keys_in_steps(index, history, request, at, partial(fetch_window, request)))
+    return past.keys, index.fetch_at(past.names, at, past.gone)
 
 
 def fetch_window(request: Range, first: int, last: int) -> tuple[int, int]:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import filterfalse, islice
-from typing import Final
 
 from sortedcontainers import SortedSet  # type: ignore[import-untyped]
 
@@ -21,12 +20,6 @@ from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.listing import Listing
 from racos.mvcc.order import FROM_KEY
-from racos.mvcc.steps import Steps
-
-_CHANGES_PER_KEY: Final = 4  # to pass so many costs less than to scan one key of the range
-_FEW: Final = 64  # keys, or changes
-_FEW_VERSIONS: Final = 256
-_HANDFUL: Final = 16  # versions, where few changes would have to be undone instead
 
 
 class RewoundRange:
@@ -60,26 +53,27 @@ class RewoundRange:
         if self._range_end != FROM_KEY:
             inside = [change for change in inside if change[2] < self._range_end]
         present = self._index.get_all([name for _, _, name in inside])
-        for change, record in zip(inside, present, strict=True):
+        is_live: dict[bytes, bool] = {}  # of the keys that came or went
+        unknown: list[bytes] = []
+        for (revision, is_delete, name), record in zip(inside, present, strict=True):
             created = record_fields(record)[0] if record else 0  # 0: it is not live
             if 0 < created <= self._revision:
                 continue
-            name = change[2]
-            if name not in self._was_live:
-                self._was_live[name] = self._was_live_before(change, created)
+            is_live[name] = record is not None
+            if name not in self._was_live:  # its first change mostly tells
+                self._was_live[name] = is_delete
+                if not (is_delete or 0 < created == revision):
+                    unknown.append(name)
+        unknown.sort()
+        past = self._index.past_records(unknown, self._revision)
+        self._was_live.update(zip(unknown, map(bool, past), strict=True))
+        for name, is_live_now in is_live.items():
             was_live = self._was_live[name]
             differing = self.gone if was_live else self._born
-            if was_live == (record is None):
-                differing.add(name)
-            else:
+            if was_live == is_live_now:
                 differing.discard(name)
-
-    def _was_live_before(self, first: NamedChange, created: int) -> bool:
-        """A key, by the first of its changes that has to be undone."""
-        revision, is_delete, name = first
-        if is_delete or 0 < created == revision:
-            return is_delete
-        return self._index.at(name, self._revision) is not None
+            else:
+                differing.add(name)
 
     @property
     def count(self) -> int:
@@ -101,31 +95,26 @@ class RewoundRange:
         return self._index.fetch_at(self.names(start, stop), self._revision, self.gone)
 
 
-def scan_if_short(
-    index: KeyIndex, history: History, request: Range, revision: int
-) -> Listing | None:
-    """The range at `revision`, if it is so small, its past included, that a scan is the shorter
-    way."""
-    versions_max = _FEW_VERSIONS if history.has_more_changes(revision, _FEW) else _HANDFUL
-    return index.scan_short(request.key, request.range_end, revision, _FEW, versions_max)
+class Rewinding:
+    """A range on its way back to `revision`; more may be written between the steps."""
 
+    __slots__ = ("_changes", "_history", "_past", "_revision", "_undone")
 
-def rewind(
-    index: KeyIndex, history: History, request: Range, revision: int, changes_per_step: int
-) -> Steps[RewoundRange | None]:
-    """The range at `revision`, to be asked before anything more is written. None if a scan is the
-    shorter way; so this ends, however much is written between the steps."""
-    first, last = index.order.span(request.key, request.range_end)
-    changes_max = changes_per_step + _CHANGES_PER_KEY * (last - first)
-    if history.newest - revision > changes_max:
-        return None
-    past = RewoundRange(index, request.key, request.range_end, revision)
-    changes, undone = history.changes_since(revision), 0
-    while undone <= changes_max + len(past.gone):
-        some = list(islice(changes, changes_per_step))
-        past.undo(some)
-        if len(some) < changes_per_step:
-            return past
-        undone += len(some)
-        yield
-    return None
+    def __init__(self, index: KeyIndex, history: History, request: Range, revision: int) -> None:
+        self._history = history
+        self._revision = revision
+        self._past = RewoundRange(index, request.key, request.range_end, revision)
+        self._changes = history.changes_since(revision)
+        self._undone = 0
+
+    @property
+    def cost(self) -> int:
+        """So many changes there are at least, beside deletions that any other way meets, too."""
+        return max(self._undone, self._history.newest - self._revision) - len(self._past.gone)
+
+    def step(self, count: int) -> RewoundRange | None:
+        """None until all is undone. Then it is to be asked before anything more is written."""
+        some = list(islice(self._changes, count))
+        self._past.undo(some)
+        self._undone += len(some)
+        return self._past if len(some) < count else None

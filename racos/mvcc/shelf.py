@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import groupby, islice, repeat
+from operator import itemgetter
 from typing import NoReturn, Protocol
 
 from sortedcontainers import SortedDict  # type: ignore[import-untyped]
@@ -55,6 +57,15 @@ class Shelf(Protocol):
 
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
         """The keys alone, in order, as `scan`; cheaper where values are large."""
+
+    def stems(self, start: bytes, end: bytes, tail_bytes: int, count: int) -> list[bytes]:
+        """The first so many that the keys of a range have without their tails, each once, however
+        many keys share it. No stem may begin another. Some whose entries were deleted lately may be
+        among them."""
+
+    def lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> list[bytes | None]:
+        """The value of the last entry of each range, None if it has none; the ranges are in order.
+        Much cheaper than as many scans."""
 
     def put(self, key: bytes, value: bytes) -> None: ...
 
@@ -153,6 +164,15 @@ class MemoryShelf:
 
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
         return iter(list(self._map.irange(start, end, (True, False))))
+
+    def stems(self, start: bytes, end: bytes, tail_bytes: int, count: int) -> list[bytes]:
+        keys = self._map.irange(start, end, (True, False))
+        stems = groupby(map(itemgetter(slice(-tail_bytes)), keys))
+        return list(map(itemgetter(0), islice(stems, count)))
+
+    def lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> list[bytes | None]:
+        found = map(self._map.irange, starts, ends, repeat((True, False)), repeat(True))
+        return [self._map.get(next(keys, None)) for keys in found]
 
     def put(self, key: bytes, value: bytes) -> None:
         if key not in self._open:

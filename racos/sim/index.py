@@ -59,6 +59,12 @@ class SimIndex(MemoryShelf):
     def keys(self, start: bytes, end: bytes) -> Iterator[bytes]:
         return self._index.keys(start, end)
 
+    def stems(self, start: bytes, end: bytes, tail_bytes: int, count: int) -> list[bytes]:
+        return self._index.stems(start, end, tail_bytes, count)
+
+    def lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> list[bytes | None]:
+        return self._index.lasts(starts, ends)
+
     def snapshot(self) -> Snapshot:  # type: ignore[override]  # the index's own
         return self._index.snapshot()
 

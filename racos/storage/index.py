@@ -24,8 +24,9 @@ import time
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice
-from operator import itemgetter
+from functools import partial
+from itertools import chain, compress, islice
+from operator import itemgetter, lt
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeAlias
 
@@ -52,6 +53,7 @@ from racos.storage.longstep import (
     pieces_of,
     unfinished,
 )
+from racos.storage.seeks import TOO_MANY_MARKS, Lasts, lasts_of, stems_among, stems_of, values_of
 
 __all__ = [
     "DAMAGED",
@@ -81,9 +83,7 @@ OWNER = b"\xffowner"  # format, member and cluster; above every key that others 
 DAMAGED = "DAMAGED"
 _VALUE_FILES = "blob_garbage_collection_age_cutoff"  # such a part of them may be rewritten
 _READ_AHEAD_BYTES = 64 << 10
-_PASSED_MAX = 8  # to pass so many entries costs about as much as to seek
 _MARKS_MAX = 64  # an iterator without a bound passes so many in a row; then another way is taken
-_TOO_MANY_MARKS = "Too many internal keys skipped"
 _first = itemgetter(0)
 
 _Change: TypeAlias = tuple[bytes, bytes | None]
@@ -178,10 +178,10 @@ class Index:
 
     def neighbours(self, keys: Sequence[bytes]) -> list[bytes | None]:
         try:
-            return self._newest(keys, _walk(self._iterator(self._list_options), keys))
+            return self._newest(keys, values_of(self._iterator(self._list_options), keys))
         except Exception as error:  # as above
             text = str(error)
-        if _TOO_MANY_MARKS in text:
+        if TOO_MANY_MARKS in text:
             return self.many(keys)
         return self._fail(text)  # not inside the handler: see `_entries`
 
@@ -205,6 +205,29 @@ class Index:
         for newer in ahead:
             entries = merge(entries, newer, False)
         return (key for key, _ in entries)
+
+    def stems(self, start: bytes, end: bytes, tail_bytes: int, count: int) -> list[bytes]:
+        try:
+            stems = stems_of(self._below(end), start, end, tail_bytes, count)
+        except Exception as error:  # as above
+            text = str(error)
+        else:
+            for _, keys in self._ahead():
+                if newer := list(islice(stems_among(keys, start, end, tail_bytes), count)):
+                    stems = sorted({*stems, *newer})[:count]
+            return stems
+        return self._fail(text)  # not inside the handler: see `_entries`
+
+    def lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> list[bytes | None]:
+        values, unsure = self._lasts(starts, ends)
+        for _, keys in self._ahead():
+            if starts and bisect_left(keys, starts[0]) < bisect_left(keys, ends[-1]):
+                place_of = partial(bisect_left, keys)
+                is_ahead = map(lt, map(place_of, starts), map(place_of, ends))
+                unsure.update(compress(range(len(starts)), is_ahead))
+        for place in unsure:
+            values[place] = next(self.scan(starts[place], ends[place], True), (None, None))[1]
+        return values
 
     # -- writing ---------------------------------------------------------------------------------
 
@@ -412,6 +435,13 @@ class Index:
             if not _lacks_space(error) and "Shutdown in progress" not in str(error):
                 self._damage = f"{self.directory}: index cannot be compacted: {error}"
 
+    def _lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> Lasts:
+        try:
+            return lasts_of(self._iterator(self._back_options), starts, ends)
+        except Exception as error:  # as above
+            text = str(error)
+        return self._fail(text)  # not inside the handler: see `_entries`
+
     def _newest(self, keys: Sequence[bytes], values: list[bytes | None]) -> list[bytes | None]:
         """What the database has of these keys, or what it is going to have."""
         for ahead in (self._old, self._young, self._step):
@@ -419,13 +449,21 @@ class Index:
                 values = list(map(ahead.get, keys, values))
         return values
 
-    def _ahead_between(self, start: bytes, end: bytes, reverse: bool) -> list[Iterator[_Change]]:
-        """What the database may not have yet of a range, in layers from the oldest on."""
-        layers = []
+    def _ahead(self) -> list[tuple[Changes, list[bytes]]]:
+        """What the database may not have yet, and its keys in order: layers from the oldest on."""
+        layers: list[tuple[Changes, list[bytes]]] = []
         for place, ahead in enumerate((self._old, self._young, self._step)):
             keys = self._orders[place]
             if len(keys) < len(ahead):  # in a new list, as scans may still use the old one
                 keys = self._orders[place] = sorted(chain(keys, islice(ahead, len(keys), None)))
+            if keys:
+                layers.append((ahead, keys))
+        return layers
+
+    def _ahead_between(self, start: bytes, end: bytes, reverse: bool) -> list[Iterator[_Change]]:
+        """Of a range."""
+        layers = []
+        for ahead, keys in self._ahead():
             places = range(bisect_left(keys, start), bisect_left(keys, end))
             if places:
                 layers.append(_changes_at(ahead, keys, places[::-1] if reverse else places))
@@ -477,7 +515,7 @@ class Index:
         except Exception as error:  # as above
             text = str(error)
         del entries  # as above
-        if _TOO_MANY_MARKS not in text:
+        if TOO_MANY_MARKS not in text:
             self._fail(text)
         yield from reversed(list(self._entries(self._below(end), start, end)))
 
@@ -551,33 +589,6 @@ def owner_of(member_id: int, cluster_id: int) -> bytes:
 def erase(directory: Path) -> None:
     """Remove an index, whatever state it is in."""
     shutil.rmtree(directory, ignore_errors=True)
-
-
-def _walk(entries: RdictIter, keys: Sequence[bytes]) -> list[bytes | None]:
-    """What the database has of keys in order. An iterator that has ended, or has met damage, has
-    the key None."""
-    values: list[bytes | None] = []
-    if keys:
-        entries.seek(keys[0])
-    for key in keys:
-        if entries.key() == key or _reaches(entries, key):
-            values.append(entries.value())
-            entries.next()
-        else:
-            values.append(None)
-    entries.status()
-    return values
-
-
-def _reaches(entries: RdictIter, key: bytes) -> bool:
-    """Go on to that key, or where it would be; whether it is there."""
-    for _ in range(_PASSED_MAX):
-        found: bytes | None = entries.key()
-        if found is None or found >= key:
-            return found == key
-        entries.next()
-    entries.seek(key)
-    return bool(entries.key() == key)
 
 
 def _batch_of(changes: Changes) -> WriteBatch:

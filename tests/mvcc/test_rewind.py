@@ -99,6 +99,10 @@ class CountingShelf(MemoryShelf):
         self.searches += reverse
         return super().scan(start, end, reverse)
 
+    def lasts(self, starts, ends):
+        self.searches += len(starts)
+        return super().lasts(starts, ends)
+
 
 @pytest.mark.parametrize("changes", [100, 1500], ids=["at-once", "in-steps"])
 def test_a_page_searches_the_past_of_its_own_keys_and_where_a_change_does_not_tell(changes):

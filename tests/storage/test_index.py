@@ -106,6 +106,16 @@ def compare(index: Index, model: MemoryShelf, rng: random.Random) -> None:
     some = there[:: rng.choice((2, 8, 9, 10))]
     for keys in (there, some, sorted({one, *some, other})):
         assert index.neighbours(keys) == model.many(keys)
+    bounds = [b"%02d" % number for number in range(int(one), 41, rng.choice((1, 2, 13)))]
+    step = rng.choice((1, 2))
+    starts, ends = bounds[:-1:step], bounds[1::step]
+    lasts = [next(model.scan(*each, True), (0, None))[1] for each in zip(starts, ends, strict=True)]
+    assert index.lasts(starts, ends) == model.lasts(starts, ends) == lasts
+    stems = index.stems(one, other, 1, 4)  # with some of deleted entries, perhaps
+    assert model.stems(one, other, 1, 4) == sorted({key[:1] for key in there})
+    assert stems == sorted({*stems, *model.stems(one, other, 1, 4)})
+    assert all(one[:1] <= stem <= other[:1] for stem in stems)
+    assert index.stems(one, other, 1, 2) == stems[:2]
 
 
 def compare_snapshots(one: Snapshot, other: Snapshot, rng: random.Random) -> None:
@@ -184,6 +194,8 @@ def test_a_read_of_an_index_closed_meanwhile_ends_and_finds_no_damage(
         lambda: index.neighbours([b"k1"]),
         lambda: index.scan(b"", KEYS_END),
         lambda: index.keys(b"", KEYS_END),
+        lambda: index.stems(b"", KEYS_END, 1, 1),
+        lambda: index.lasts([b"k"], [b"l"]),
         index.snapshot,
     ):
         with pytest.raises(ShelfClosed):
@@ -340,6 +352,12 @@ def backwards(index: Index) -> list[tuple[bytes, bytes]]:
     return list(index.scan(b"", KEYS_END, reverse=True))
 
 
+def by_lasts(index: Index) -> list[tuple[bytes, bytes]]:
+    keys = index.stems(b"", KEYS_END, 1, 6000)
+    keys = [stem + b"%d" % digit for stem in keys for digit in range(10)]
+    return list(zip(keys, index.lasts(keys, after(keys)), strict=True))
+
+
 def read_everything(directory: Path, read=contents) -> int:
     """Read all entries, and check them; ShelfError where something is damaged."""
     index = open_index(directory)
@@ -355,7 +373,7 @@ def read_everything(directory: Path, read=contents) -> int:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("place", [0, 1], ids=["sorted", "large"])
-@pytest.mark.parametrize("read", [contents, listed, backwards])
+@pytest.mark.parametrize("read", [contents, listed, backwards, by_lasts])
 def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     tmp_path: Path, place: int, seed: int, read
 ) -> None:
@@ -370,6 +388,24 @@ def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     except ShelfError as error:
         line = str(error)
     assert line == "" or (str(tmp_path / "index") in line and "\n" not in line)
+
+
+@pytest.mark.parametrize("read", ["stems", "lasts in a row", "one last"])
+def test_a_read_that_jumps_names_the_damage_that_it_meets(tmp_path: Path, read: str) -> None:
+    victim = filled(tmp_path / "index")[0]
+    data = bytearray(victim.read_bytes())
+    data[data.index(b"01500" * 20)] ^= 1
+    victim.write_bytes(data)
+    keys = [b"k%05d" % number for number in (range(3000) if read != "one last" else [1500])]
+    with (
+        contextlib.closing(open_index(tmp_path / "index")) as index,
+        pytest.raises(ShelfError, match="index is damaged"),
+    ):
+        _ = index.stems(b"k", b"l", 1, 300) if read == "stems" else index.lasts(keys, after(keys))
+
+
+def after(keys: list[bytes]) -> list[bytes]:
+    return [key + b"\0" for key in keys]
 
 
 def test_damage_that_a_scan_from_the_end_meets_below_its_range_is_named(tmp_path: Path) -> None:

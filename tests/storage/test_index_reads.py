@@ -102,6 +102,23 @@ def test_a_get_at_an_older_revision_after_a_compaction(counted):
     assert counted.passed() < FEW
 
 
+def test_a_list_at_an_older_revision_jumps_over_long_pasts(counted):
+    for _ in range(100):
+        counted.put(NAMES[:20])
+    wanted = Range(NAMES[0], NAMES[20], revision=counted.store.revision - 1000)
+    before = counted.figure("number.db.next")
+    assert [kv.version for kv in counted.store.range(wanted).kvs] == [51] * 20
+    assert counted.figure("number.db.next") - before < 200
+
+
+def test_and_does_not_seek_where_they_are_short(counted):
+    wanted = Range(b"pods/", b"pods0", revision=counted.store.revision)
+    counted.put(NAMES * 2)
+    before = counted.figure("number.db.seek")
+    assert [kv.version for kv in counted.store.range(wanted).kvs] == [1] * KEYS
+    assert counted.figure("number.db.seek") - before < FEW
+
+
 @pytest.mark.parametrize("behind", [0, 50])
 def test_a_list_does_not_pass_keys_that_were_deleted(counted, behind):
     kept = NAMES[:50] + NAMES[KEYS - behind :]
