@@ -109,8 +109,8 @@ class Rewinding:
 
     @property
     def cost(self) -> int:
-        """So many changes there are at least, beside deletions that any other way meets, too."""
-        return max(self._undone, self._history.newest - self._revision) - len(self._past.gone)
+        """So many changes there are at least."""
+        return max(self._undone, self._history.newest - self._revision)
 
     def step(self, count: int) -> RewoundRange | None:
         """None until all is undone. Then it is to be asked before anything more is written."""

@@ -181,6 +181,12 @@ def test_a_page_far_behind_the_last_one_does_not_count_those_between():
     assert entries < 300
 
 
+def test_a_list_does_not_take_the_count_of_one_that_ends_elsewhere():
+    store, page = rewritten(2000, 20)
+    for keys in (700, 1400, 2000, 1000):
+        assert store.range(page._replace(range_end=b"pods/%05d" % keys)).count == keys
+
+
 def test_keys_that_died_long_before_are_not_all_gone_through():
     store = Store(WorkShelf())
     put(store, names(20_000))

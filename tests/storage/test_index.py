@@ -390,18 +390,25 @@ def test_a_flipped_bit_is_named_or_harmless_and_never_wrong_data(
     assert line == "" or (str(tmp_path / "index") in line and "\n" not in line)
 
 
-@pytest.mark.parametrize("read", ["stems", "lasts in a row", "one last"])
-def test_a_read_that_jumps_names_the_damage_that_it_meets(tmp_path: Path, read: str) -> None:
+ROW = [b"k%05d" % number for number in range(1000, 1400)]
+JUMPS = {
+    "stems": lambda index: index.stems(b"k", b"l", 1, 300),
+    "one last": lambda index: index.lasts([b"k"], [b"k01501"]),
+    "on the way to one": lambda index: index.lasts([*ROW, b"k01400"], [*after(ROW), b"k02500"]),
+}
+
+
+@pytest.mark.parametrize("read", JUMPS.values(), ids=JUMPS)
+def test_a_read_that_jumps_names_the_damage_that_it_meets(tmp_path: Path, read) -> None:
     victim = filled(tmp_path / "index")[0]
     data = bytearray(victim.read_bytes())
     data[data.index(b"01500" * 20)] ^= 1
     victim.write_bytes(data)
-    keys = [b"k%05d" % number for number in (range(3000) if read != "one last" else [1500])]
     with (
         contextlib.closing(open_index(tmp_path / "index")) as index,
         pytest.raises(ShelfError, match="index is damaged"),
     ):
-        _ = index.stems(b"k", b"l", 1, 300) if read == "stems" else index.lasts(keys, after(keys))
+        read(index)
 
 
 def after(keys: list[bytes]) -> list[bytes]:
