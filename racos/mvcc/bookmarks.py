@@ -20,6 +20,7 @@ class Bookmark(NamedTuple):
     range_end: bytes
     key: bytes
     keys: int  # of [key, range_end) at that revision
+    changes: int = 0  # there were at least so many since
 
 
 class Bookmarks:
@@ -34,7 +35,7 @@ class Bookmarks:
     def note(self, mark: Bookmark) -> None:
         if len(mark.key) + len(mark.range_end) > _BOUNDS_BYTES_MAX:
             return
-        if self.nearest(*mark[:3]) == mark:
+        if (known := self.nearest(*mark[:3])) and known.key == mark.key:
             return
         if len(self._by_age) == BOOKMARKS_MAX:
             del self._sorted[bisect_right(self._sorted, self._by_age.popleft()) - 1]

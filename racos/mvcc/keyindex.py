@@ -24,6 +24,7 @@ from racos.mvcc.burial import Burial, Part
 from racos.mvcc.changes import Written
 from racos.mvcc.coded_pasts import CodedPasts
 from racos.mvcc.command import CodedValue, KeyValue, Puts, Value
+from racos.mvcc.deaths import Deaths
 from racos.mvcc.encoding import (
     AGE_BYTES,
     CODED,
@@ -83,8 +84,8 @@ class KeysAt(NamedTuple):
 
     names: list[bytes]  # of the keys that were live then, in order
     rest: bytes | None  # where the next part begins; None if this is the last
-    pasts: int  # so many of its keys have past versions
-    born: int  # and so many were created since
+    suspects: int  # so many keys of the part might have died since
+    born: int  # and so many were created
 
 
 class KeyIndex:
@@ -93,6 +94,7 @@ class KeyIndex:
     __slots__ = (
         "_burials",
         "_changing",
+        "_deaths",
         "_number",
         "_records",
         "_shelf",
@@ -119,7 +121,9 @@ class KeyIndex:
         sums: Sums | None = None,
         *,
         outdated: Outdated = lambda _digests: None,
+        revision: int = EVERYTHING,
     ) -> None:
+        """The shelf has nothing above `revision`."""
         self.usage = usage or Usage()
         self.sums = sums or Sums()
         self._shelf = shelf
@@ -127,6 +131,7 @@ class KeyIndex:
         self.order = Order(shelf)
         self.coded_pasts = CodedPasts(shelf)
         self.bookmarks = Bookmarks()
+        self._deaths = Deaths(revision)
         # The key's present version, None if it is not live; `peek` is for those who pass by once.
         self.get = self._records.get
         self.get_all = self._records.get_all
@@ -261,7 +266,8 @@ class KeyIndex:
         self.sums.live -= live
         self.sums.past += live + graves
         self.usage.versions += len(keys)  # tombstones
-        self.usage.inline_bytes += sum(map(len, keys))
+        self.usage.inline_bytes += (names_bytes := sum(map(len, keys)))
+        self._deaths.note(keys, names_bytes, changing)
         return done, moved
 
     def dropped(self, keys: Sequence[bytes], records: Sequence[bytes]) -> None:
@@ -341,7 +347,8 @@ class KeyIndex:
         self._shelf.put_many(gone, in_pieces=True)
         self._records.forget(names)
         self.usage.versions += len(names)  # tombstones
-        self.usage.inline_bytes += sum(map(len, names))
+        self.usage.inline_bytes += (names_bytes := sum(map(len, names)))
+        self._deaths.note(names, names_bytes, revision)
         self.order.remove_many(names)
         self._burials.append(burial)
         self.owed += len(names)
@@ -468,26 +475,26 @@ class KeyIndex:
             return [] if kv is None else [kv]
         return self.slice(*self.order.span(key, range_end))[:]
 
-    def is_short(self, key: bytes, range_end: bytes, keys_max: int) -> bool:
-        """Whether a range with an end has at most so many live keys, and as many with a past."""
+    def is_short(self, key: bytes, range_end: bytes, revision: int, keys_max: int) -> bool:
+        """Whether `scan_short` answers with that limit for both."""
         if self.order.few(key, range_end, keys_max) is None:
             return False
-        return len(self._with_past(key, range_end, keys_max + 1)) <= keys_max
+        return len(self._suspects(key, range_end, revision, keys_max + 1)) <= keys_max
 
     def scan_short(
-        self, key: bytes, range_end: bytes, revision: int, keys_max: int, pasts_max: int
+        self, key: bytes, range_end: bytes, revision: int, keys_max: int, suspects_max: int
     ) -> Listing | None:
-        """As `scan`, of a range with an end; None if it has more live keys, or more keys with a
-        past, than so many."""
+        """As `scan`, of a range with an end; None if it has more live keys, or more that may have
+        died, than so many."""
         live = self.order.few(key, range_end, keys_max)
         if live is None:
             return None
-        pasts = self._with_past(key, range_end, pasts_max + 1)
-        if len(pasts) > pasts_max:
+        suspects = self._suspects(key, range_end, revision, suspects_max + 1)
+        if len(suspects) > suspects_max:
             return None
         present = zip(live, self.records(live), strict=True)
         found = {name: each for name, each in present if record_fields(each)[1] <= revision}
-        older = list(filterfalse(found.__contains__, pasts))
+        older = sorted({*live, *self._died_since(suspects, revision)} - found.keys())
         past = zip(older, self.past_records(older, revision), strict=True)
         found |= {name: each for name, each in past if each}
         names = sorted(found)
@@ -502,30 +509,40 @@ class KeyIndex:
         return list(self.fetch_at(names, revision)[:])
 
     def keys_at(self, key: bytes, range_end: bytes, revision: int, count: int) -> KeysAt:
-        """Of the first part of a range with an end: at most `count` live keys, and as many with a
-        past. Each key is looked at whole, so that anything may be written between two parts."""
+        """Of the first part of a range with an end: at most `count` live keys, and as many that may
+        have died. Each is looked at whole, so that anything may be written between two parts."""
         end = range_end
         first, last = self.order.span(key, end)
         live = list(self.order.names(first, min(last, first + count)))
         if len(live) < last - first:
             end = live[-1] + b"\x00"
-        pasts = self._with_past(key, end, count + 1)
-        if len(pasts) > count:
-            end = pasts.pop()
+        suspects = self._suspects(key, end, revision, count + 1)
+        if len(suspects) > count:
+            end = suspects.pop()
             del live[bisect_left(live, end) :]
         present = zip(live, self.records(live), strict=True)
         names = [name for name, each in present if record_fields(each)[0] <= revision]
         born = len(live) - len(names)
-        if others := list(filterfalse(set(names).__contains__, pasts)):
+        if died := self._died_since(suspects, revision):
+            others = list(filterfalse(set(names).__contains__, died))
             names += compress(others, self.past_records(others, revision))
             names.sort()
-        return KeysAt(names, None if end == range_end else end, len(pasts), born)
+        return KeysAt(names, None if end == range_end else end, len(suspects), born)
 
-    def _with_past(self, key: bytes, range_end: bytes, count: int) -> list[bytes]:
-        """The first so many keys of a range that may have past versions."""
+    def _suspects(self, key: bytes, range_end: bytes, revision: int, count: int) -> list[bytes]:
+        """The first so many keys of a range that may have died above `revision`. If that is long
+        ago, any with a past may have."""
+        if revision >= self._deaths.since:
+            return self._deaths.between(key, range_end, count)
         self.settle()
         stems = self._shelf.stems(past_bound(key), _past_end(range_end), AGE_BYTES, count)
         return list(map(key_of_past, stems))
+
+    def _died_since(self, suspects: list[bytes], revision: int) -> list[bytes]:
+        """Without those that are known not to have."""
+        if suspects and revision >= self._deaths.since:
+            return self._deaths.after(suspects, revision)
+        return suspects
 
     def versions(self, compact_revision: int) -> Iterator[KeyValue]:
         """Every version that is readable at or above `compact_revision`: keys in order, each key's

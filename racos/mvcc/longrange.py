@@ -28,7 +28,7 @@ def is_long(index: KeyIndex, request: Range, at: int, history: History) -> bool:
     if not request.range_end:
         return False
     if at and history.has_more_changes(at, KEYS_PER_STEP):
-        return not is_short(index, request)
+        return not is_short(index, request, at)
     if not index.order.reaches(request.range_end):
         return True
     start, stop = fetch_window(request, 0, KEYS_PER_STEP + 1)

@@ -18,15 +18,15 @@ from racos.mvcc.history import History
 from racos.mvcc.keyindex import EVERYTHING, KeyIndex
 from racos.mvcc.listing import Listing
 from racos.mvcc.pace import Pace
-from racos.mvcc.rewind import Rewinding
+from racos.mvcc.rewind import Rewinding, RewoundRange
 from racos.mvcc.steps import Steps
 
 __all__ = ["PastKeys", "is_short", "keys_in_steps", "read_if_short"]
 
 _PER_STEP: Final = 512  # keys, or changes
-_CHANGES_PER_PAST: Final = 4  # to undo so many costs about as much as to pass a key with a past
+_CHANGES_PER_SUSPECT: Final = 4  # to undo so many costs as much as a key that may have died
+_HANDFUL: Final = 16  # such keys, where few changes would have to be undone instead
 _FEW: Final = 64  # keys, or changes
-_HANDFUL: Final = 16  # keys with a past, where few changes would have to be undone instead
 
 _Window: TypeAlias = Callable[[int, int], tuple[int, int]]  # the part of positions that is wanted
 
@@ -37,17 +37,17 @@ class PastKeys(NamedTuple):
     gone: Container[bytes] = ()  # known not to be live now
 
 
-def is_short(index: KeyIndex, request: Range) -> bool:
+def is_short(index: KeyIndex, request: Range, revision: int) -> bool:
     """Whether `read_if_short` answers, once there are more than a few changes to undo."""
-    return index.is_short(request.key, request.range_end, _FEW)
+    return index.is_short(request.key, request.range_end, revision, _FEW)
 
 
 def read_if_short(
     index: KeyIndex, history: History, request: Range, revision: int
 ) -> Listing | None:
     """The range at `revision`, if it is so small, its past included, that nothing is shorter."""
-    pasts_max = _FEW if history.has_more_changes(revision, _FEW) else _HANDFUL
-    return index.scan_short(request.key, request.range_end, revision, _FEW, pasts_max)
+    suspects_max = _FEW if history.has_more_changes(revision, _FEW) else _HANDFUL
+    return index.scan_short(request.key, request.range_end, revision, _FEW, suspects_max)
 
 
 def keys_in_steps(
@@ -56,20 +56,29 @@ def keys_in_steps(
     """Writes may go on between the steps; it ends however many they are. `history`, if there is
     one, is complete up to the present state."""
     rewinding = history and Rewinding(index, history, request, revision)
-    scan = _Scan(index, request, revision, window)
+    if rewinding and rewinding.cost <= _FEW and (past := rewinding.step(_FEW)):  # mostly so
+        return _keys_of(past, window)
+    mark = index.bookmarks.nearest(revision, request.range_end, request.key)
+    changes = mark.changes if mark else 0
+    scan = _Scan(index, request, revision, window, mark)
     found: PastKeys | None = None
     while True:
-        if not rewinding or rewinding.cost > _PER_STEP + scan.cost:
+        if not rewinding or (changes := max(changes, rewinding.cost)) > scan.cost:
             found = scan.step()
         elif past := rewinding.step(_PER_STEP):
-            count = past.count
-            found = PastKeys(count, past.names(*window(0, count)), past.gone)
+            found = _keys_of(past, window)
         if found:
             break
         yield
     if found.keys > len(found.names):
-        index.bookmarks.note(Bookmark(revision, request.range_end, request.key, found.keys))
+        mark = Bookmark(revision, request.range_end, request.key, found.keys, changes)
+        index.bookmarks.note(mark)
     return found
+
+
+def _keys_of(past: RewoundRange, window: _Window) -> PastKeys:
+    count = past.count
+    return PastKeys(count, past.names(*window(0, count)), past.gone)
 
 
 class _Scan:
@@ -87,7 +96,9 @@ class _Scan:
         "_window",
     )
 
-    def __init__(self, index: KeyIndex, request: Range, revision: int, window: _Window) -> None:
+    def __init__(
+        self, index: KeyIndex, request: Range, revision: int, window: _Window, mark: Bookmark | None
+    ) -> None:
         self._index = index
         self._request = request
         self._revision = revision
@@ -99,7 +110,7 @@ class _Scan:
         self._cursor, self._live = request.key, last - first
         self._wanted = window(0, EVERYTHING)[1]  # from the first one on
         self._mark: Bookmark | None = None
-        if mark := index.bookmarks.nearest(revision, request.range_end, request.key):
+        if mark:
             live = first - index.order.span(mark.key, request.range_end)[0] + self._wanted
             if live <= self._live:
                 self._mark, self._cursor, self._live = mark, mark.key, live
@@ -116,7 +127,7 @@ class _Scan:
         part = self._index.keys_at(self._cursor, self._request.range_end, self._revision, count)
         self._names += part.names
         if count == least:  # else so much is written that it must not wait for the other way
-            self._credit += _CHANGES_PER_PAST * part.pasts + part.born
+            self._credit += _CHANGES_PER_SUSPECT * part.suspects + part.born
         passed = bisect_left(self._names, self._request.key)
         count = len(self._names) - passed
         if part.rest is not None:

@@ -45,7 +45,8 @@ class RewoundRange:
         self._was_live: dict[bytes, bool] = {}  # of the keys that came or went
         self._born: set[bytes] = set()  # live now, but not then
         self.gone = SortedSet()  # live then, but not now
-        self.undo([(0, False, name) for name in changed])
+        if changed:
+            self.undo([(0, False, name) for name in changed])
 
     def undo(self, changes: Iterable[NamedChange]) -> None:
         """The next ones above the revision, in their order; there may be later ones already."""

@@ -163,7 +163,9 @@ class Store:
         self.sums = sums = _sums_of(shelf, data)
         self._written = b"", b""  # counters and sums as the shelf has them
         self._compacted = counters.compacted  # the compaction whose versions are dropped
-        self._index = KeyIndex(shelf, referred, cache_bytes, usage, sums, outdated=outdated)
+        self._index = KeyIndex(
+            shelf, referred, cache_bytes, usage, sums, outdated=outdated, revision=self.revision
+        )
         self._history = History(shelf, self._index, self.revision, recent_bytes)
         # Of what the last compaction spared, the hashes added up: others may have dropped it.
         self._spared = self._history.spared_sum(self.compact_revision)

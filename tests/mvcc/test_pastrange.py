@@ -8,7 +8,7 @@ import tracemalloc
 
 import pytest
 
-from racos.mvcc import bookmarks, pastrange
+from racos.mvcc import bookmarks, deaths, pastrange
 from racos.mvcc.command import Compact, DeleteRange, Put, Range, SortOrder, Txn
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
@@ -38,7 +38,7 @@ class Churn:
         store, rng = self.store, self._rng
         kind, place = rng.random(), rng.randrange(len(KEYS) - 6)
         if kind < 0.05:
-            store.apply(DeleteRange(KEYS[place], KEYS[place + 6]))
+            store.apply(DeleteRange(KEYS[place], KEYS[place + rng.choice((2, 6))]))
         elif kind < 0.25:
             store.apply(DeleteRange(rng.choice(KEYS)))
         elif kind < 0.4:
@@ -83,9 +83,10 @@ class Churn:
         assert (list(result.kvs), result.count, result.more) == (wanted, len(inside), more)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("seed", "deaths_bytes"), [*enumerate([0, 500, 500, 1500, 1 << 20])])
 @pytest.mark.parametrize("is_on_disk", [False, True], ids=["memory", "disk"])
-def test_it_is_what_the_keys_were_then(tmp_path, monkeypatch, is_on_disk, seed):
+def test_it_is_what_the_keys_were_then(tmp_path, monkeypatch, is_on_disk, seed, deaths_bytes):
+    monkeypatch.setattr(deaths, "HALF_BYTES", deaths_bytes)
     for name, size in (("_PER_STEP", 4), ("_FEW", 4), ("_HANDFUL", 2)):
         monkeypatch.setattr(pastrange, name, size)
     monkeypatch.setattr(bookmarks, "BOOKMARKS_MAX", 6)
@@ -135,22 +136,58 @@ def work_for(store, request):
     return result, store.shelf.entries - before
 
 
-def rewritten(keys, times):
-    """A store, and a page of it from the middle of these."""
+def rewritten(keys, times, is_restarted=True):
+    """A store, and a page of it from the middle of these. One that is restarted does not know which
+    keys have died since."""
     store = Store(WorkShelf())
     put(store, names(keys) * (times // 2))
     page = ALL._replace(limit=50, revision=store.revision)
     put(store, names(keys) * (times // 2))
+    if is_restarted:
+        store = Store(store.shelf)
+        store.count(ALL.key, ALL.range_end)  # has the names in memory
     return store, page
 
 
+@pytest.mark.parametrize("is_restarted", [False, True], ids=["running", "restarted"])
 @pytest.mark.parametrize("keys", [10, 100, 600])
-def test_versions_cost_nothing(keys):
-    store, page = rewritten(keys, 30_000 // keys)
+def test_versions_cost_nothing(keys, is_restarted):
+    store, page = rewritten(keys, 30_000 // keys, is_restarted)
     result, entries = work_for(store, page)
     assert result.count == keys
     assert {kv.version for kv in result.kvs} == {15_000 // keys}
     assert entries <= 3 * keys
+
+
+def test_only_the_past_of_the_page_and_of_keys_that_died_since_is_searched():
+    store, page = rewritten(2000, 20, is_restarted=False)
+    delete(store, b"pods/01000", b"pods/01300")
+    page = page._replace(revision=store.revision)
+    for number in range(30):
+        delete(store, b"pods/%05d" % (100 + number), b"")
+    delete(store, b"pods/01500", b"pods/01900")
+    put(store, names(100) * 200)
+    result, entries = work_for(store, page)
+    assert (result.count, entries) == (1700, 51 + 430)
+
+
+@pytest.mark.parametrize("at_once", [1, 100, 20_000])
+def test_keys_that_died_are_found_though_they_are_too_many_to_remember(at_once):
+    store = Store()
+    put(store, names(20_000))
+    request = ALL._replace(revision=store.revision, count_only=True)
+    for first in range(0, 20_000, at_once):
+        store.apply(DeleteRange(b"pods/%05d" % first, b"pods/%05d" % (first + at_once)))
+    assert store.apply(Txn((), (Put(b"pods/new"), request))).responses[1].count == 20_000
+
+
+def test_deaths_are_bounded():
+    known = deaths.Deaths(0)
+    for revision in range(1, 1001):
+        known.note([(b"%04d" % revision).ljust(10_000)], 10_000, revision)
+    names = known.between(b"\0", b"\0", 1000)
+    assert list(map(int, names)) == list(range(known.since + 1, 1001))
+    assert deaths.HALF_BYTES < 10_000 * len(names) <= 2 * deaths.HALF_BYTES
 
 
 @pytest.mark.parametrize("every", [1, 3], ids=["one member", "three in turn"])
@@ -164,11 +201,13 @@ def test_a_page_does_not_count_again_what_one_before_has(every):
         assert entries < 60 * (every + 2)
 
 
-def test_nor_does_it_undo_again_what_one_before_has():
+@pytest.mark.parametrize("at_once", [1, 500])
+def test_nor_does_it_undo_again_what_one_before_has(at_once):
     store = Store()
     put(store, names(20_000))
     page = ALL._replace(limit=50, revision=store.revision)
-    put(store, names(15_000, b"other/%d"))
+    for _ in range(15_000 // at_once):
+        store.apply(Txn((), tuple(map(Put, names(at_once, b"other/%d")))))
     assert len(list(store.range_in_steps(page))) > 25
     assert len(list(store.range_in_steps(page._replace(key=b"pods/00050")))) == 1
 
@@ -239,7 +278,7 @@ def test_a_few_keys_of_long_ago_take_no_steps_unless_many_have_died():
     store, page = rewritten(60, 100)
     assert not store.is_long(page)
     assert counted(store.range_in_steps(page))[0] == store.range(page)
-    put(store, names(10, b"pods/dead/%d"))
+    put(store, names(5, b"pods/dead/%d"))
     delete(store, b"pods/dead/", b"pods/dead0")
     assert store.is_long(page)
 
@@ -250,6 +289,6 @@ def test_bookmarks_are_bounded():
         for _ in range(2):
             marks.note(bookmarks.Bookmark(revision, b"z", b"a", 7))
     assert marks.nearest(0, b"z", b"b") is None
-    assert marks.nearest(1, b"z", b"b") == (1, b"z", b"a", 7)
+    assert marks.nearest(1, b"z", b"b") == bookmarks.Bookmark(1, b"z", b"a", 7)
     marks.note(bookmarks.Bookmark(1, b"z", b"b" * 3000, 5))
     assert marks.nearest(1, b"z", b"c").key == b"a"
