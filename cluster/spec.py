@@ -7,6 +7,7 @@ import json
 import os
 import secrets
 import socket
+from collections import deque
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
@@ -19,6 +20,7 @@ NODES_MAX = 9
 _FORMAT = 1
 _FORMAT_TLS = 2  # of clusters that older versions would start without their certificates
 _PORTS_TRIED_MAX = 1000
+_given: deque[int] = deque(maxlen=256)  # ports, by `free_ports`
 PORTS_VARIABLE = "RACOS_CLUSTER_PORTS"  # FIRST-LAST: free ports are taken from these
 
 
@@ -143,15 +145,19 @@ def free_ports(count: int) -> list[int]:
 
     A port of that range could be taken by any outgoing connection while its node is down; a peer
     dialling it could even connect to itself. Who starts clusters side by side gives each a range of
-    its own: until its nodes listen, and while they are down, their ports look free.
+    its own: until its nodes listen, and while they are down, their ports look free. For the same
+    reason those that this process was given lately come again only where others are hard to find.
     """
     low, high = port_range()
     found: list[int] = []
-    for _ in range(_PORTS_TRIED_MAX):
+    for tried in range(2 * _PORTS_TRIED_MAX):
         port = low + secrets.randbelow(high - low)
-        if port not in found and is_free(port):
+        if port in found or (tried < _PORTS_TRIED_MAX and port in _given):
+            continue
+        if is_free(port):
             found.append(port)
             if len(found) == count:
+                _given.extend(found)
                 return found
     raise ClusterError(f"no {count} free ports from {low} to {high - 1}")
 

@@ -80,7 +80,7 @@ def running(all_manifests: list[dict[str, Any]], directory: Path) -> Iterator[li
     own = {port["name"]: port["containerPort"] for port in container["ports"]}
     probed = own[container["readinessProbe"]["httpGet"]["port"]]
     processes, urls = [], []
-    free = free_ports(len(own) * len(names))  # at once: a second call may give the same ones
+    free = free_ports(len(own) * len(names))
     ports = {name: {port: free.pop() for port in own.values()} for name in names}
     try:
         for name in names:

@@ -76,6 +76,15 @@ def test_free_ports_of_a_range(monkeypatch: pytest.MonkeyPatch) -> None:
             free_ports(1)
 
 
+def test_a_free_port_is_given_again_only_if_there_is_no_other(monkeypatch):
+    first, _ = port_range()
+    monkeypatch.setenv(PORTS_VARIABLE, f"{first}-{first + 199}")
+    ports = [port for _ in range(20) for port in free_ports(5)]
+    assert len(set(ports)) == 100
+    monkeypatch.setenv(PORTS_VARIABLE, f"{ports[0]}-{ports[0]}")
+    assert free_ports(1) == ports[:1]
+
+
 def test_a_port_in_use_is_not_free() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         assert not is_free(listener.getsockname()[1])
