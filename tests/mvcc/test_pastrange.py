@@ -29,10 +29,14 @@ class Churn:
     """A store that is written at random, and the versions of all its revisions."""
 
     def __init__(self, shelf, rng):
-        self.store = Store(shelf, cache_bytes=4096, recent_bytes=8192)
         self.states = {1: []}
+        self._shelf = shelf
         self._rng = rng
         self._sequence = 0
+        self.restart()
+
+    def restart(self):
+        self.store = Store(self._shelf, cache_bytes=4096, recent_bytes=8192)
 
     def write(self):
         store, rng = self.store, self._rng
@@ -97,6 +101,8 @@ def test_it_is_what_the_keys_were_then(tmp_path, monkeypatch, is_on_disk, seed, 
     for _ in range(120):
         for _ in range(rng.randint(1, 8)):
             churn.write()
+        if rng.random() < 0.05:
+            churn.restart()
         readable = [each for each in churn.states if each >= churn.store.compact_revision]
         revision = rng.choice(readable[-rng.choice((5, 60)) :])
         end = rng.choice((b"\0", b"\0", b"g", rng.choice(KEYS)))
@@ -188,6 +194,8 @@ def test_deaths_are_bounded():
     names = known.between(b"\0", b"\0", 1000)
     assert list(map(int, names)) == list(range(known.since + 1, 1001))
     assert deaths.HALF_BYTES < 10_000 * len(names) <= 2 * deaths.HALF_BYTES
+    known.note(names, 10_000 * len(names), 1001)
+    assert (known.since, known.between(b"\0", b"\0", 1000)) == (1001, [])
 
 
 @pytest.mark.parametrize("every", [1, 3], ids=["one member", "three in turn"])
@@ -230,10 +238,9 @@ def test_keys_that_died_long_before_are_not_all_gone_through():
     store = Store(WorkShelf())
     put(store, names(20_000))
     delete(store, b"pods/00010", b"pods0")
-    store.settle()
     request = ALL._replace(revision=store.revision)
     put(store, names(2000, b"other/%d"))
-    result, entries = work_for(store, request)
+    result, entries = work_for(Store(store.shelf), request)
     assert [kv.key for kv in result.kvs] == names(10)
     assert entries < 3000
 
