@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from functools import partial
 from itertools import repeat
-from typing import Any, Final, cast
+from operator import attrgetter
+from typing import Any, Final, TypeAlias, cast
 
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission
@@ -17,7 +18,7 @@ from etcdshim.api.header import Headers, check_call
 from etcdshim.api.key_value import around_value, first_fields, messages
 from etcdshim.api.kv import KvService
 from etcdshim.api.long_lists import SHORT_KEYS_MAX
-from etcdshim.api.plain_txn import gets, written
+from etcdshim.api.plain_txn import gets, lists, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
@@ -39,6 +40,10 @@ _MORE, _COUNT = b"\x18\x01", b"\x20"  # of a RangeResponse
 _ONE_KEY: Final = _COUNT + b"\x01"
 # Of a transaction. A barrier lets all go on at once: those with more take turns (`admission`).
 _GETS_MAX: Final = 4
+_RANGE_END: Final = attrgetter("range_end")
+
+# The answer to a transaction of these; None if a value is large, or it takes a wait.
+_Read: TypeAlias = Callable[[Sequence[Range]], bytes | None]
 
 
 class PlainReads:
@@ -94,7 +99,7 @@ class PlainReads:
 
     def txn(self, call: UnaryCall, txn: Txn | None) -> bool:
         """`txn` is the command, if its gets are keys and nothing else."""
-        read = self._keys_of_txn
+        read: _Read = self._keys_of_txn
         if txn is None:
             txn, read = self._gets_of(call.message), self._gets_of_txn
         if txn is None or txn.compare or txn.failure or not 0 < len(txn.success) <= self._gets_max:
@@ -103,6 +108,8 @@ class PlainReads:
         reads = cast("tuple[Range, ...]", txn.success)
         for each in reads:
             check_range(each)
+        if any(map(_RANGE_END, reads)):
+            read = partial(self._lists_of_txn, call)
         call.answer = partial(self._answer_txn, read, reads)
         return self._wait(reads, call)
 
@@ -143,7 +150,7 @@ class PlainReads:
         if len(request.success) > self._gets_max or not is_read_only(request):
             return None
         reads = tuple(to_range(each.request_range) for each in request.success)
-        if any(each.range_end or each.revision < 0 for each in reads):
+        if any(each.revision < 0 for each in reads):
             return None
         return _new(Txn, ((), reads, ()))
 
@@ -224,6 +231,11 @@ class PlainReads:
             return _none(header, result)
         if not command.range_end:
             return self._at_hand(header, result.kvs[0])
+        listed = self._listed(result, call)
+        return listed and _framed(header, *listed)
+
+    def _listed(self, result: RangeResult, call: Call) -> tuple[bytes, bytes] | None:
+        """The keys of a RangeResponse, and what follows them. None if it takes a wait."""
         if result.finish is not None:
             return None
         kvs = Listing.of(result.kvs)
@@ -234,7 +246,7 @@ class PlainReads:
         else:
             fields, count = first_fields(KVS_TAG, kvs, self._backend.cached)
         end = (_MORE if result.more else b"") + _COUNT + varint(result.count)
-        return _framed(header, fields, end) if count == len(kvs) else None
+        return (fields, end) if count == len(kvs) else None
 
     def _later(
         self, command: Range, call: UnaryCall, result: RangeResult | None = None
@@ -259,12 +271,11 @@ class PlainReads:
 
     def _answer_txn(
         self,
-        read: Callable[[Sequence[Range]], bytes | None],
+        read: _Read,
         reads: tuple[Range, ...],
         call: UnaryCall,
         outcome: Any,
     ) -> bytes | Coroutine[Any, Any, Answer]:
-        """`read` gives None if a value is large, or it takes a wait."""
         if outcome is not None:
             raise failure_of(outcome)
         try:
@@ -292,6 +303,18 @@ class PlainReads:
         result = _new(TxnResult, (revision, True, results))
         return written(result, self._headers.encoded(revision), self._backend.cached)
 
+    def _lists_of_txn(self, call: Call, reads: Sequence[Range]) -> bytes | None:
+        if not admission.is_free() or any(map(self._backend.is_long, reads)):
+            return None
+        found: list[bytes] = []
+        for result in map(self._backend.range, reads):
+            listed = self._listed(result, call) if result.kvs else (_counted(result),)
+            if listed is None:
+                return None
+            found.append(b"".join(listed))
+        revision = self._backend.revision
+        return lists(self._headers.encoded(revision), revision, found)
+
 
 def _get_of(key: bytes) -> Range:
     return _new(Range, (key, *ONLY_KEY))
@@ -310,7 +333,11 @@ def _short(message: bytes) -> Range | None:
 
 def _none(header: bytes, result: RangeResult) -> bytes:
     """The answer without a key: they may be counted only, or filtered."""
-    return frame(header + _COUNT + varint(result.count) if result.count else header)
+    return frame(header + _counted(result))
+
+
+def _counted(result: RangeResult) -> bytes:
+    return _COUNT + varint(result.count) if result.count else b""
 
 
 def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:

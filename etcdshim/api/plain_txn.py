@@ -95,6 +95,17 @@ def gets(header: bytes, revision: int, found: Iterable[bytes | None]) -> bytes:
     return b"".join((header, _SUCCEEDED, *responses))
 
 
+def lists(header: bytes, revision: int, found: Iterable[bytes]) -> bytes:
+    """Likewise to lists: `found` are their RangeResponses, of any size, without a header."""
+    parts, own = [header, _SUCCEEDED], _field(0x0A, b"\x18" + varint(revision))
+    parts += [_field(0x1A, _field(GET, own + each)) for each in found]
+    return b"".join(parts)
+
+
+def _field(tag: int, content: bytes) -> bytes:
+    return b"%c%b%b" % (tag, varint(len(content)), content)
+
+
 def _one_key(message: bytes) -> bytes:
     return b"\x12%b%b%b" % (SHORT[len(message)], message, _ONE_FOUND)
 

@@ -78,7 +78,8 @@ async def conversation(seed, calls):
     for _ in range(30):
         serializable, count = chance.random() < 0.4, chance.randrange(1, 6)
         if chance.random() < 0.3:
-            client.call(gets(*[drawn(chance, serializable, lists=0.05) for _ in range(count)]))
+            lists = chance.choice([0.05, 0.5])
+            client.call(gets(*[drawn(chance, serializable, lists) for _ in range(count)]))
         else:
             client.call(*[drawn(chance, serializable) for _ in range(count)])
         while client.open_calls:
@@ -150,8 +151,9 @@ async def test_what_only_looks_like_one_ends_as_ever(call):
         get(b"m", range_end=b"n", limit=1, sort_order=2, sort_target=2),
         get(b"a", range_end=b"\0", count_only=True),
         gets(get(b"gone", revision=LAST - 1), get(b"b", serializable=True)),
+        gets(get(b"m", range_end=b"n"), get(b"b", keys_only=True), get(b"x", range_end=b"y")),
     ],
-    ids=["past", "deleted", "name", "there", "page", "last", "count", "transaction"],
+    ids=["past", "deleted", "name", "there", "page", "last", "count", "transaction", "its lists"],
 )
 async def test_a_short_read_is_answered_in_the_turn_of_its_barrier(asked, count):
     client = await filled()
@@ -196,7 +198,13 @@ async def test_nothing_is_shown_behind_a_barrier_that_failed(asked, count):
 
 
 @pytest.mark.parametrize(
-    "asked", [get(b"m", range_end=b"n", limit=1), gets(get(b"b", revision=20))], ids=type
+    "asked",
+    [
+        get(b"m", range_end=b"n", limit=1),
+        gets(get(b"b", revision=20)),
+        gets(get(b"m", range_end=b"n")),
+    ],
+    ids=type,
 )
 async def test_of_a_crowd_that_a_barrier_lets_go_a_turn_has_its_share(asked, monkeypatch):
     client, times = await filled(), iter(range(1 << 30))
@@ -224,6 +232,23 @@ async def test_a_list_that_is_long_to_read_is_read_in_steps():
     assert [kv.key for kv in answer.kvs] == [b"n599"]
 
 
+@pytest.mark.parametrize(("keys", "size", "waits"), [(500, 100, 0), (513, 1, 1), (17, 1001, 1)])
+async def test_a_list_in_a_transaction_takes_a_handler_as_one_by_itself(keys, size, waits):
+    ends = []
+    for calls in (without_plain_calls, BurstCalls):
+        client = await filled(calls)
+        for number in range(keys):
+            client.backend.do(Put(b"n%03d" % number, bytes(size)))
+        client.call(gets(get(b"m00"), get(b"n", range_end=b"o")))
+        await asyncio.sleep(0)
+        client.backend.turn()
+        assert client.open_calls == (waits if calls is BurstCalls else 1)
+        while client.open_calls:
+            await client.settle()
+        ends.append(await client.settle())
+    assert ends[0] == ends[1]
+
+
 async def test_a_transaction_of_gets_may_have_too_many():
     client = await filled(max_txn_ops=2)
     few, many = client.call(*[gets(*[get(b"b", limit=1)] * count) for count in (2, 3)])
@@ -237,7 +262,13 @@ async def test_no_option_shows_a_user_more_than_she_may_read(serializable):
     options = {"limit": 5, "serializable": serializable}
     own, other, all_ = get(b"a", **options), get(b"w", **options), get(b"a", **options)
     all_.range_end = b"x"
-    for requests in ([other], [all_], [own, other, all_, own], [gets(own), gets(own, other)]):
+    for requests in (
+        [other],
+        [all_],
+        [own, other, all_, own],
+        [gets(own), gets(own, other)],
+        [gets(all_)],
+    ):
         wanted = [OK if each in (own, gets(own)) else DENIED for each in requests]
         assert await ann.codes(ann.ask(*requests)) == wanted
     assert b"secret" not in b"".join(ann.socket.written)
