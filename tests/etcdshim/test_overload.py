@@ -122,7 +122,7 @@ async def test_so_do_short_lists_wait_that_take_long_to_find(reason):
     server = await fill(served(), 20, 2000)
     request = pb.RangeRequest(**ALL, revision=server.backend.revision)
     if reason == "many changes since":
-        await server.backend.propose(Txn((), tuple(Put(b"z%d" % key) for key in range(600)), ()))
+        await server.backend.propose(Txn((), tuple(Put(b"kz%d" % key) for key in range(600)), ()))
     else:  # to count them would read them all at once
         server.backend.is_long, server.backend.range = lambda _: True, None
     server.backend.open.clear()
