@@ -26,7 +26,7 @@ from racos.mvcc.command import (
 from racos.mvcc.listing import Listing
 from racos.varint import varint
 
-__all__ = ["answer", "is_long", "keys"]
+__all__ = ["answer", "in_txn", "is_long", "keys"]
 
 _FEW_KEYS: Final = 16  # so many are never long, whatever their size: each is within a request's
 _PIECE_KEYS: Final = 512
@@ -77,12 +77,17 @@ async def _fields(
             if not is_first:
                 await long_work.others_first()
             is_first = False
-            fields = [_bare_header(nested.revision), *await _fields(backend, nested)]
-            parts += _field(_RESPONSES, _field(_KINDS[type(nested)], fields))
+            parts += in_txn(nested, await _fields(backend, nested))
         else:
             short = convert.answered(nested, await values.load_all(backend, nested))
             parts.append(short.SerializeToString())
     return parts
+
+
+def in_txn(result: _WithKeys, fields: Sequence[bytes]) -> list[bytes]:
+    """The parts of a TxnResponse for one operation, whose answer has these behind its header."""
+    whole = [_bare_header(result.revision), *fields]
+    return _field(_RESPONSES, _field(_KINDS[type(result)], whole))
 
 
 async def _finished(backend: Backend, result: RangeResult, request: Range) -> RangeResult:

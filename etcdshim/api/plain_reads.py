@@ -17,8 +17,9 @@ from etcdshim.api.handover import failure_of, ordinary, parsed
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.key_value import around_value, first_fields, messages
 from etcdshim.api.kv import KvService
+from etcdshim.api.long_answers import in_txn
 from etcdshim.api.long_lists import SHORT_KEYS_MAX
-from etcdshim.api.plain_txn import gets, lists, written
+from etcdshim.api.plain_txn import gets, succeeded, written
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
@@ -311,9 +312,8 @@ class PlainReads:
             listed = self._listed(result, call) if result.kvs else (_counted(result),)
             if listed is None:
                 return None
-            found.append(b"".join(listed))
-        revision = self._backend.revision
-        return lists(self._headers.encoded(revision), revision, found)
+            found += in_txn(result, listed)
+        return succeeded(self._headers.encoded(self._backend.revision), found)
 
 
 def _get_of(key: bytes) -> Range:

@@ -92,18 +92,12 @@ def written(
 def gets(header: bytes, revision: int, found: Iterable[bytes | None]) -> bytes:
     """The TxnResponse to gets without guards, which have found these KeyValue messages, or none."""
     responses = [_response(GET, revision, _one_key(each) if each else b"") for each in found]
+    return succeeded(header, responses)
+
+
+def succeeded(header: bytes, responses: Iterable[bytes]) -> bytes:
+    """The TxnResponse with these answers of its operations."""
     return b"".join((header, _SUCCEEDED, *responses))
-
-
-def lists(header: bytes, revision: int, found: Iterable[bytes]) -> bytes:
-    """Likewise to lists: `found` are their RangeResponses, of any size, without a header."""
-    parts, own = [header, _SUCCEEDED], _field(0x0A, b"\x18" + varint(revision))
-    parts += [_field(0x1A, _field(GET, own + each)) for each in found]
-    return b"".join(parts)
-
-
-def _field(tag: int, content: bytes) -> bytes:
-    return b"%c%b%b" % (tag, varint(len(content)), content)
 
 
 def _one_key(message: bytes) -> bytes:
