@@ -41,6 +41,7 @@ from racos.mvcc.encoding import (
     decode_record,
     encode_coded,
     encode_record,
+    is_tombstone,
     key_of_past,
     number_of_past,
     past_bound,
@@ -409,7 +410,7 @@ class KeyIndex:
         self.settle()
         starts, age = pasts_of(names), version_age(revision + 1, 0)
         found = self._shelf.lasts(starts, [start + age for start in starts])
-        return [record if record and record_fields(record)[2] else None for record in found]
+        return [record if record and not is_tombstone(record) else None for record in found]
 
     def changes(
         self, key: bytes, revision: int, count: int
@@ -501,7 +502,8 @@ class KeyIndex:
         return Listing(names, [found[name] for name in names])
 
     def scan(self, key: bytes, range_end: bytes, revision: int) -> list[KeyValue]:
-        """The range as it was at an old `revision`, in key order."""
+        """For programs that use this class: the range as it was at an old `revision`, in key
+        order. The store reads it in parts (`mvcc.pastrange`)."""
         if not range_end:
             kv = self.at(key, revision)
             return [] if kv is None else [kv]
