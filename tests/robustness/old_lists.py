@@ -14,6 +14,7 @@ from contextlib import ExitStack
 from itertools import cycle
 from statistics import median
 
+from cluster.find import NotFound, find_program
 from cluster.stock import EtcdCluster
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
@@ -116,6 +117,10 @@ def main() -> None:
     parser.add_argument("--etcd", metavar="FILE", help="else the first on the PATH")
     parser.add_argument("--size", type=int, default=256, help="bytes of a value")
     options = parser.parse_args()
+    try:
+        find_program("etcd", options.etcd)
+    except NotFound as error:
+        raise SystemExit(str(error)) from None
     with ExitStack() as stack:
         clients = []
         for make in (LocalCluster, lambda: EtcdCluster(etcd=options.etcd)):
