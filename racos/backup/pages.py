@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 __all__ = [
     "BRANCH",
@@ -26,6 +26,7 @@ __all__ = [
     "PAGE_HEAD",
     "PAGE_HEAD_BYTES",
     "BadMeta",
+    "Element",
     "Entry",
     "Meta",
     "pack_branch",
@@ -70,6 +71,9 @@ class Entry(NamedTuple):
     is_bucket: bool = False
 
 
+Element: TypeAlias = tuple[bytes, bytes, bool]  # an Entry, or for less its fields
+
+
 class BadMeta(Exception):
     """These bytes are no valid meta page; the text says why."""
 
@@ -112,7 +116,7 @@ def pack_empty_freelist(page: int) -> bytes:
     return PAGE_HEAD.pack(page, FREELIST, 0, 0).ljust(PAGE_BYTES, b"\0")
 
 
-def pack_leaf(page: int, overflow: int, entries: Sequence[Entry]) -> bytes:
+def pack_leaf(page: int, overflow: int, entries: Sequence[Element]) -> bytes:
     """A leaf, not padded to its full size."""
     elements = []
     data: list[bytes] = []

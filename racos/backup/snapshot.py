@@ -9,10 +9,11 @@ level of the tree.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+import marshal
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 from hashlib import sha256
-from itertools import islice, zip_longest
+from itertools import islice
 from operator import attrgetter
 
 from racos.backup.contents import (
@@ -28,6 +29,7 @@ from racos.backup.contents import (
 from racos.backup.sorting import Named, Sorting
 from racos.backup.writer import Layout, Size, Writer
 from racos.mvcc.command import CodedValue, KeyValue
+from racos.mvcc.encoding import decode_records
 from racos.mvcc.view import View
 
 __all__ = ["Load", "Snapshot"]
@@ -38,8 +40,9 @@ _STEP = 256  # versions handled without a pause
 _GROUP_BYTES_MAX = 4 << 20  # of values on their way here at once, but never less than one value
 _BLOCK_BYTES = 32 << 10  # what one message carries, as with etcd
 _NAME = attrgetter("revision", "key", "number")
+_SIZE = attrgetter("size")
 
-_Change = tuple[bytes, Named | None]  # None: a ghost
+_Placed = tuple[int, Named]  # with its place within its revision
 
 
 class Snapshot:
@@ -51,13 +54,16 @@ class Snapshot:
         load: Load,
         facts: Facts,
         *,
-        leave_out: Callable[[KeyValue], bool] = lambda _version: False,
+        leave_out: Callable[[KeyValue], bool] | None = None,
     ) -> None:
         self._leave_out = leave_out
         self._view = view
         self._load = load
         self._facts = facts
-        self._names = Sorting()
+        # What is looked up together, in the order of the file, packed: the places of the versions
+        # within their revisions, and their names for the view.
+        self._groups: list[bytes] = []
+        self._ghost: bytes | None = None  # the key of the current revision, if it has no change
         self._size: Size | None = None
 
     @property
@@ -73,19 +79,14 @@ class Snapshot:
 
     async def prepare(self) -> None:
         """Find out how large the file will be, which its first page must say."""
-        await self._sort()
+        names = await self._sort()
         layout = Layout()
         for bucket in BUCKETS:
             layout.begin_bucket(bucket)
-            if bucket != KEYS:
-                for key, value in entries(bucket, self._facts):
-                    layout.add_length(key, len(value))
-                continue
-            changes = self._changes()
-            while step := list(islice(changes, _STEP)):
-                for key, name in filter(None, step):
-                    layout.add_length(key, len(GHOST) if name is None else name.size)
-                await asyncio.sleep(0)
+            if bucket == KEYS:
+                await self._lay_out(names, layout)
+            for key, value in self._entries(bucket):
+                layout.add_length(key, len(value))
         self._size = layout.finish()
 
     async def blocks(self) -> AsyncGenerator[bytes, None]:
@@ -108,74 +109,79 @@ class Snapshot:
         yield digest.digest()
 
     def close(self) -> None:
-        self._names = Sorting()
+        self._groups = []
         self._view.close()
 
-    async def _sort(self) -> None:
-        """Name all versions in the order of the file."""
-        for versions in self._view.numbered_steps(_STEP):
-            self._names.add_all(
+    async def _sort(self) -> Sorting:
+        """Name all versions."""
+        names = Sorting()
+        for keys, numbers, records in self._view.kept_steps(_STEP):
+            names.add_all(
                 (kv.mod_revision, kv.key, encoded_size(kv), not kv.version, number)
-                for kv, number in versions
-                if not self._leave_out(kv)
+                for kv, number in zip(decode_records(keys, records), numbers, strict=True)
+                if self._leave_out is None or not self._leave_out(kv)
             )
             await asyncio.sleep(0)
-        self._names.finish()
+        names.finish()
+        return names
 
-    def _changes(self) -> Iterator[_Change | None]:
-        """The key bucket's keys in order, each with the version it is for; None: only work.
-
-        The current revision is always among them, if only as a ghost.
-        """
+    async def _lay_out(self, sorting: Sorting, layout: Layout) -> None:
+        """Give all versions their places in the file."""
         revision = 1
-        for placed in self._names.in_order(self._view):
-            if placed is None:
-                yield None
-                continue
-            sub, name = placed
-            revision = name.revision
-            yield revision_key(revision, sub, name.is_tombstone), name
+        for group in _groups(sorting.take(self._view)):
+            if group:
+                keys = [revision_key(name.revision, sub, name.is_tombstone) for sub, name in group]
+                subs, names = zip(*group, strict=True)
+                layout.add_lengths(keys, map(_SIZE, names))
+                self._groups.append(marshal.dumps((subs, list(map(_NAME, names)))))
+                revision = names[-1].revision
+            await asyncio.sleep(0)
         if revision < self._view.revision:
-            yield revision_key(self._view.revision, 0, False), None
+            self._ghost = revision_key(self._view.revision, 0, False)
+
+    def _entries(self, bucket: bytes) -> Iterable[tuple[bytes, bytes]]:
+        """All that are not versions."""
+        if bucket != KEYS:
+            return entries(bucket, self._facts)
+        return [(self._ghost, GHOST)] if self._ghost else []
 
     async def _pages(self) -> AsyncGenerator[bytes, None]:
         assert self._size is not None
         writer = Writer(self._size)
         for bucket in BUCKETS:
             writer.begin_bucket(bucket)
-            if bucket != KEYS:
-                for key, value in entries(bucket, self._facts):
-                    writer.add(key, value)
-                continue
-            for group in _groups(self._changes()):
-                await self._add(writer, group)
+            for group in self._groups if bucket == KEYS else ():
+                await self._add(writer, *marshal.loads(group))
                 yield b"".join(writer.take())
                 await asyncio.sleep(0)
+            for key, value in self._entries(bucket):
+                writer.add(key, value)
         writer.finish()
         yield b"".join(writer.take())
 
-    async def _add(self, writer: Writer, group: Sequence[_Change]) -> None:
-        versions = self._view.named([_NAME(name) for _, name in group if name is not None])
+    async def _add(
+        self, writer: Writer, subs: Sequence[int], names: Sequence[tuple[int, bytes, int]]
+    ) -> None:
+        versions = self._view.named(names)
         coded = [kv.value for kv in versions if isinstance(kv.value, CodedValue)]
         loaded = dict(zip(coded, await self._load(coded), strict=True)) if coded else {}
-        for (key, _), kv in zip_longest(group, versions):
-            if kv is None:  # a ghost is the last of all
-                writer.add(key, GHOST)
-                continue
-            data = kv.value if isinstance(kv.value, bytes) else loaded[kv.value]
-            writer.add(key, encode_version(kv, data))
+        keys = [
+            revision_key(kv.mod_revision, sub, not kv.version)
+            for kv, sub in zip(versions, subs, strict=True)
+        ]
+        values = [kv.value if isinstance(kv.value, bytes) else loaded[kv.value] for kv in versions]
+        writer.add_all(keys, list(map(encode_version, versions, values)))
 
 
-def _groups(changes: Iterator[_Change | None]) -> Iterator[list[_Change]]:
+def _groups(changes: Iterator[_Placed | None]) -> Iterator[list[_Placed]]:
     """Changes in groups, one for a step, that are small enough to be in memory whole."""
-    group: list[_Change] = []
-    size = 0
-    for count, change in enumerate(changes, 1):
-        if change is not None:
-            size += 0 if change[1] is None else change[1].size
+    while step := list(islice(changes, _STEP)):
+        group: list[_Placed] = []
+        size = 0
+        for change in filter(None, step):
             group.append(change)
-        if count % _STEP == 0 or size >= _GROUP_BYTES_MAX:
-            yield group
-            group, size = [], 0
-    if group:
+            size += change[1].size
+            if size >= _GROUP_BYTES_MAX:
+                yield group
+                group, size = [], 0
         yield group

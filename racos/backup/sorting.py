@@ -31,7 +31,7 @@ class Named(NamedTuple):
     key: bytes
     size: int  # of its entry in the file
     is_tombstone: bool
-    number: int = PRESENT  # see `View.numbered_steps`
+    number: int = PRESENT  # see `View.kept_steps`
 
 
 _Fields = tuple[int, bytes, int, bool, int]  # of a Named; `marshal` takes plain tuples only
@@ -67,17 +67,30 @@ class Sorting:
         Which place a change had is known as far back as the history goes; before it, places are
         given by key order.
         """
-        runs = [chain.from_iterable(map(marshal.loads, run)) for run in self._runs]
-        names = map(_named, merge(*runs, key=_REVISION_AND_KEY))
-        for revision, group in groupby(names, key=itemgetter(0)):
-            first, second = next(group), next(group, None)  # noqa: B031 (the next of it)
-            if second is None:
-                yield 0, first
-                continue
-            all_ = chain((first, second), group)  # noqa: B031 (the rest of it)
-            yield from (
-                enumerate(all_) if revision < view.first else _as_changed(revision, all_, view)
-            )
+        return _merged(self._runs, view)
+
+    def take(self, view: View) -> Iterator[tuple[int, Named] | None]:
+        """As `in_order`, for the last time: the names give their memory back as they go."""
+        runs, self._runs = self._runs, []
+        return _merged(map(_emptied, runs), view)
+
+
+def _emptied(blocks: list[bytes]) -> Iterator[bytes]:
+    blocks.reverse()
+    while blocks:
+        yield blocks.pop()
+
+
+def _merged(runs: Iterable[Iterable[bytes]], view: View) -> Iterator[tuple[int, Named] | None]:
+    opened = [chain.from_iterable(map(marshal.loads, run)) for run in runs]
+    names = map(_named, merge(*opened, key=_REVISION_AND_KEY))
+    for revision, group in groupby(names, key=itemgetter(0)):
+        first, second = next(group), next(group, None)  # noqa: B031 (the next of it)
+        if second is None:
+            yield 0, first
+            continue
+        all_ = chain((first, second), group)  # noqa: B031 (the rest of it)
+        yield from enumerate(all_) if revision < view.first else _as_changed(revision, all_, view)
 
 
 def _as_changed(

@@ -7,7 +7,10 @@ same entries are fed twice: first their lengths, to a `Layout` that counts pages
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate, repeat
+from operator import lt
 from typing import NamedTuple
 
 from racos.backup.pages import (
@@ -17,6 +20,7 @@ from racos.backup.pages import (
     PAGE_BYTES,
     PAGE_HEAD,
     PAGE_HEAD_BYTES,
+    Element,
     Entry,
     Meta,
     pack_branch,
@@ -29,7 +33,6 @@ __all__ = ["Layout", "Size", "Writer"]
 
 _FREELIST_PAGE = 2
 _FIRST_FREE_PAGE = 3
-_COUNT_MAX = 0xFFFF  # elements of a page
 _EMPTY_INLINE = PAGE_HEAD.pack(0, LEAF, 0, 0)
 
 
@@ -65,9 +68,8 @@ class Layout:
         self._next = _FIRST_FREE_PAGE
         self._bucket: bytes | None = None
         self._buckets: list[Entry] = []
-        self._leaf: list[Entry] = []
-        self._leaf_first = b""
-        self._leaf_count = 0
+        self._leaf: list[Element] = []
+        self._leaf_first = b""  # empty as long as the leaf is
         self._leaf_size = PAGE_HEAD_BYTES
         self._branches: list[_Branch] = []  # by level, the lowest in front
         self._last_key = b""
@@ -81,36 +83,42 @@ class Layout:
 
     def add_length(self, key: bytes, value_bytes: int) -> None:
         """An entry whose value has this length."""
-        self._place(key, value_bytes, None)
+        self.add_lengths([key], [value_bytes])
+
+    def add_lengths(self, keys: Sequence[bytes], lengths: Iterable[int]) -> None:
+        """As `add_length`, of many."""
+        self._place(keys, lengths, ())
 
     def finish(self) -> Size:
         """End the last bucket, and the file."""
         self._end_bucket()
         buckets, self._buckets = self._buckets, []
-        for key, value, _ in buckets:
-            self._place(key, len(value), Entry(key, value, True))
+        self._place([each.key for each in buckets], [len(each.value) for each in buckets], buckets)
         root = self._close_tree()
         return Size(root, self._next)
 
-    def _place(self, key: bytes, value_bytes: int, entry: Entry | None) -> None:
-        assert key > self._last_key, "keys come in order, and are not empty"
-        self._last_key = key
-        size = ELEMENT_BYTES + len(key) + value_bytes
-        if self._leaf_count and (
-            self._leaf_size + size > PAGE_BYTES or self._leaf_count == _COUNT_MAX
-        ):
-            self._close_leaf()
-        if not self._leaf_count:
-            self._leaf_first = key
-        self._leaf_count += 1
-        self._leaf_size += size
-        if entry is not None:
-            self._leaf.append(entry)
+    def _place(
+        self, keys: Sequence[bytes], lengths: Iterable[int], entries: Sequence[Element]
+    ) -> None:
+        """A leaf takes as many as fit into a page, and one at least."""
+        assert all(map(lt, (self._last_key, *keys), keys)), "keys come in order, and are not empty"
+        sizes = [ELEMENT_BYTES + len(key) + size for key, size in zip(keys, lengths, strict=True)]
+        ends, start = list(accumulate(sizes, initial=0)), 0
+        while start < len(keys):
+            stop = bisect_right(ends, ends[start] + PAGE_BYTES - self._leaf_size, start) - 1
+            if not self._leaf_first:
+                self._leaf_first, stop = keys[start], max(stop, start + 1)
+            if stop > start:
+                self._leaf_size += ends[stop] - ends[start]
+                self._leaf += entries[start:stop]
+                self._last_key, start = keys[stop - 1], stop
+            if start < len(keys):
+                self._close_leaf()
 
     def _end_bucket(self) -> None:
         if self._bucket is None:
             return
-        if self._leaf_count or self._branches:
+        if self._leaf_first or self._branches:
             value = BUCKET_HEAD.pack(self._close_tree(), 0)
         else:
             value = BUCKET_HEAD.pack(0, 0) + _EMPTY_INLINE
@@ -123,7 +131,7 @@ class Layout:
         self._write_leaf(page, overflow)
         first = self._leaf_first
         self._leaf = []
-        self._leaf_count = 0
+        self._leaf_first = b""
         self._leaf_size = PAGE_HEAD_BYTES
         self._add_child(0, first, page)
 
@@ -148,7 +156,7 @@ class Layout:
 
     def _close_tree(self) -> int:
         """Close every open page of the tree; returns the root's."""
-        if self._leaf_count:
+        if self._leaf_first:
             self._close_leaf()
         level = 0
         while level + 1 < len(self._branches) or len(self._branches[level].children) > 1:
@@ -188,7 +196,11 @@ class Writer(Layout):
 
     def add(self, key: bytes, value: bytes) -> None:
         """The next entry of the bucket."""
-        self._place(key, len(value), Entry(key, value))
+        self.add_all([key], [value])
+
+    def add_all(self, keys: Sequence[bytes], values: Sequence[bytes]) -> None:
+        """As `add`, of many."""
+        self._place(keys, map(len, values), list(zip(keys, values, repeat(False))))
 
     def take(self) -> Iterator[bytes]:
         """The bytes that are ready, in order."""

@@ -19,6 +19,7 @@ the keys have. `number` orders several changes of one key within one revision.
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Iterator, Sequence
+from itertools import repeat
 from struct import Struct, unpack_from
 from typing import Final, NamedTuple, TypeAlias
 
@@ -40,6 +41,7 @@ FINAL_NUMBER: Final = 0xFFFFFFFF  # of the version with which a key left its rev
 _END = b"\x00\x01"  # of the key in a `v` key
 _AGE = Struct(">QI")  # revision, number
 AGE_BYTES: Final = _AGE.size
+_KEY_OF_PAST: Final = slice(len(PAST), -len(_END) - AGE_BYTES)
 version_age: Final = _AGE.pack  # (revision, number): what follows `past_of` in a version's key
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _RECORD = Struct("<qqqqB")  # create, mod, version, lease, kind of value
@@ -169,9 +171,12 @@ def split_past_key(entry: bytes) -> tuple[bytes, int]:
     return entry[:-AGE_BYTES], _AGE.unpack_from(entry, len(entry) - AGE_BYTES)[0]
 
 
-def number_of_past(entry: bytes) -> int:
-    number: int = _AGE.unpack_from(entry, len(entry) - AGE_BYTES)[1]
-    return number
+def names_of_pasts(entries: Sequence[bytes]) -> tuple[list[bytes], list[int]]:
+    """Of `v` entries: their keys, and their numbers."""
+    keys = [entry[_KEY_OF_PAST] for entry in entries]
+    if b"\x00" in b"".join(keys):
+        keys = [key.replace(b"\x00\xff", b"\x00") for key in keys]
+    return keys, [number for _, number in map(_AGE.unpack_from, entries, repeat(-AGE_BYTES))]
 
 
 def key_of_past(prefix: bytes) -> bytes:

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from itertools import chain, compress, filterfalse, groupby, islice
-from operator import itemgetter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, compress, filterfalse, groupby, islice, repeat
+from operator import add, itemgetter
 from typing import NamedTuple, TypeAlias, cast
 
 from xxhash import xxh3_64_intdigest
@@ -39,18 +39,18 @@ from racos.mvcc.encoding import (
     coded_name,
     decode_coded,
     decode_record,
+    decode_records,
     encode_coded,
     encode_record,
     is_tombstone,
     key_of_past,
-    number_of_past,
+    names_of_pasts,
     past_bound,
     past_key,
     past_of,
     pasts_of,
     record_fields,
     record_head,
-    split_past_key,
     version_age,
 )
 from racos.mvcc.listing import Listing
@@ -67,7 +67,6 @@ _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
 
 Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
-Stored: TypeAlias = tuple[bytes, int, bytes]  # a key, the number of its version, the record
 Referred = Callable[[CodedValue, int], None]
 Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that keys lose
 
@@ -78,6 +77,22 @@ class Replaced(NamedTuple):
     before: KeyValue
     now: KeyValue
     until: int  # the revision that made it a past one; 0 if it is the present one
+
+
+class Stored(NamedTuple):
+    """Versions as they are on the shelf."""
+
+    keys: list[bytes]
+    numbers: list[int]  # see `KeyIndex.named`
+    records: list[bytes]
+
+    def at(self, places: Sequence[int]) -> Stored:
+        keys, numbers, records = self
+        return Stored(
+            [keys[place] for place in places],
+            [numbers[place] for place in places],
+            [records[place] for place in places],
+        )
 
 
 class KeysAt(NamedTuple):
@@ -405,11 +420,20 @@ class KeyIndex:
     def past_records(self, names: Sequence[bytes], revision: int) -> list[bytes | None]:
         """Of keys in order that had no version at `revision` that is still the present one: the
         record that they had then, None if they were not live."""
+        return self._last_records(names, repeat(version_age(revision + 1, 0)))
+
+    def past_records_at(self, revisions: Mapping[bytes, int]) -> dict[bytes, bytes | None]:
+        """As `past_records`, of keys in any order, each at a revision of its own."""
+        names = sorted(revisions)
+        ages = [version_age(revisions[name] + 1, 0) for name in names]
+        return dict(zip(names, self._last_records(names, ages), strict=True))
+
+    def _last_records(self, names: Sequence[bytes], below: Iterable[bytes]) -> list[bytes | None]:
         if not names:
             return []
         self.settle()
-        starts, age = pasts_of(names), version_age(revision + 1, 0)
-        found = self._shelf.lasts(starts, [start + age for start in starts])
+        starts = pasts_of(names)
+        found = self._shelf.lasts(starts, list(map(add, starts, below)))
         return [record if record and not is_tombstone(record) else None for record in found]
 
     def changes(
@@ -554,13 +578,14 @@ class KeyIndex:
 
     def histories(self, above: bytes) -> Iterator[list[KeyValue]]:
         """For each key above that one, in order, all versions that are there, oldest first."""
-        stored = chain.from_iterable(self.stored(above, _VERSIONS_AT_ONCE))
-        versions = (decode_record(key, data) for key, _, data in stored)
+        parts = self.stored(above, _VERSIONS_AT_ONCE)
+        versions = chain.from_iterable(decode_records(keys, records) for keys, _, records in parts)
         return (list(group) for _, group in groupby(versions, key=_KEY))
 
-    def stored(self, above: bytes, least: int) -> Iterator[list[Stored]]:
-        """The versions of `histories`, so many at a time. Writes may go on in between: then
-        the parts are larger, and of what was there at the beginning nothing is missed or doubled.
+    def stored(self, above: bytes, least: int) -> Iterator[Stored]:
+        """The versions of `histories`, about so many at a time, and at most twice as many. Writes
+        may go on in between: then the parts are larger, and of what was there at the beginning
+        nothing is missed or doubled.
 
         Neither kind of entry is looked for beyond the keys of a part. There may be none for a long
         way, and the shelf would pass what was deleted there anew for each part.
@@ -571,25 +596,18 @@ class KeyIndex:
             self.settle()
             count = pace.step(least)
             end = self.order.end_after(start, count)
-            past = islice(self._shelf.scan(cursor, _past_end(end)), count)
-            found = [
-                (key_of_past(split_past_key(entry)[0]), number_of_past(entry), data)
-                for entry, data in past
-            ]
-            if len(found) == count:
-                end = found[-1][0] + b"\x00"
-            live = self._shelf.scan(LIVE + start, _live_end(end))
-            found += [(entry[1:], PRESENT, data) for entry, data in live]
-            found.sort(key=_KEY)  # of a key, the past stays first
-            yield found[:count]
-            if len(found) < count:
+            past = list(islice(self._shelf.scan(cursor, _past_end(end)), count))
+            keys, numbers = names_of_pasts([entry for entry, _ in past])
+            if is_cut := len(past) == count:  # the last key may have more, and then its record
+                end = keys[-1]
+            live = list(self._shelf.scan(LIVE + start, LIVE + end if is_cut else _live_end(end)))
+            keys += [entry[1:] for entry, _ in live]
+            part = Stored(keys, numbers + [PRESENT] * len(live), [data for _, data in past + live])
+            # Of a key, the past stays first.
+            yield part.at(sorted(range(len(keys)), key=keys.__getitem__)) if past and live else part
+            if end == FROM_KEY and not is_cut:
                 return
-            key, number, data = found[count - 1]
-            if number == PRESENT:
-                start = key + b"\x00"
-                cursor = past_bound(start)
-            else:
-                start, cursor = key, past_key(key, record_fields(data)[1], number) + b"\x00"
+            start, cursor = end, past[-1][0] + b"\x00" if is_cut else past_bound(end)
 
     def named(self, names: Sequence[tuple[int, bytes, int]]) -> list[bytes | None]:
         """The records of versions by revision, key and number, as `stored` had them: those that

@@ -8,19 +8,27 @@ anything, and can be read in small steps.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice, pairwise
-from typing import TypeVar, cast
+from itertools import islice
+from operator import add, itemgetter
+from typing import TypeAlias, TypeVar, cast
 
 from racos.errors import Corrupt, ShelfClosed
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import decode_records, encode_record, record_fields
 from racos.mvcc.history import FIRST_WRITE, History
-from racos.mvcc.keyindex import KeyIndex, Replaced
-from racos.mvcc.sums import same_sum, version_hash
+from racos.mvcc.keyindex import KeyIndex, Replaced, Stored
+from racos.mvcc.sums import hash_all, same_sum, version_hash
 
 __all__ = ["View", "kept"]
 
 T = TypeVar("T")
+
+# The revision that made a version, and the first one at which reads do not show it. They never show
+# a tombstone.
+_Span: TypeAlias = tuple[int, int]
+_Head: TypeAlias = tuple[int, int, int, *tuple[object, ...]]  # create, mod, version, and so on
+_MADE = itemgetter(1)
+_NEVER = 1 << 63
 
 
 class View:
@@ -59,28 +67,39 @@ class View:
         self._originals: dict[int, int] = {}
 
     def steps(self, count: int) -> Iterator[list[KeyValue]]:
-        """All versions in key order, each key's oldest first; a step looks at so many, however many
-        one key has. Raises Corrupt at the end if what was read is not what was written."""
-        return ([kv for kv, _ in step] for step in self.numbered_steps(count))
+        """All versions in key order, each key's oldest first; a step looks at about so many,
+        however many one key has. Raises Corrupt at the end if what was read is not what was
+        written."""
+        return (decode_records(keys, records) for keys, _, records in self.kept_steps(count))
 
-    def numbered_steps(self, count: int) -> Iterator[list[tuple[KeyValue, int]]]:
-        """As `steps`, each version with its number for `named`: one revision may change a key
-        more than once."""
-        read, held = 0, list[tuple[KeyValue, int]]()
-        parts, compacted = self._index.stored(b"", count), self.compact_revision
-        while (some := next(self._while_open(parts), None)) is not None:
-            seen = [each for each in some if record_fields(each[2])[1] <= self.revision]
-            keys, numbers, records = zip(*seen, strict=True) if seen else ((), (), ())
-            read += self._hashes(keys, records)
-            versions = [*held, *zip(decode_records(keys, records), numbers, strict=True)]
-            held = versions[-1:]  # whether it is kept depends on the next one
-            yield [
-                each
-                for each, (following, _) in pairwise(versions)
-                if _is_kept(each[0], following, compacted)
-            ]
+    def kept_steps(self, count: int) -> Iterator[Stored]:
+        """As `steps`, not decoded, and with their numbers for `named`: one revision may change a
+        key more than once."""
+        compacted = self.compact_revision
+        for part, spans in self._steps(count):
+            yield part.at([at for at, span in enumerate(spans) if _is_kept(span, compacted)])
+
+    def live_steps(self, count: int, revision: int) -> Iterator[Stored]:
+        """As `kept_steps`, of the versions that a read at a revision of this view shows."""
+        for part, spans in self._steps(count):
+            yield part.at([at for at, (made, end) in enumerate(spans) if made <= revision < end])
+
+    def _steps(self, count: int) -> Iterator[tuple[Stored, list[_Span]]]:
+        """Versions up to the view's revision, those to be dropped too, and their spans. The last
+        one of a part has none: that depends on the next version, and so it comes again."""
+        read, held = 0, Stored([], [], [])
+        parts = self._index.stored(b"", count)
+        while (part := next(self._while_open(parts), None)) is not None:
+            part = Stored(*map(add, held, part))
+            heads = list(map(record_fields, part.records))
+            if max(map(_MADE, heads), default=0) > self.revision:
+                seen = [at for at, head in enumerate(heads) if _MADE(head) <= self.revision]
+                part, heads = part.at(seen), [heads[at] for at in seen]
+            read += self._hashes(part.keys[len(held.keys) :], part.records[len(held.keys) :])
+            held = part.at(range(len(heads))[-1:])
+            yield part, _spans(part.keys, heads)[:-1]
         self._check(read)
-        yield [each for each in held if _is_kept(each[0], None, compacted)]
+        yield held, _spans(held.keys, list(map(record_fields, held.records)))
 
     def named(self, names: Sequence[tuple[int, bytes, int]]) -> list[KeyValue]:
         """Versions that a step has shown, by revision, key and number. Raises Corrupt."""
@@ -143,7 +162,9 @@ class View:
     def _kept(self, by_key: Iterable[Sequence[KeyValue]]) -> list[KeyValue]:
         return [kv for each in by_key for kv in kept(each, self.revision, self.compact_revision)]
 
-    def _hashes(self, keys: Iterable[bytes], records: Iterable[bytes]) -> int:
+    def _hashes(self, keys: Sequence[bytes], records: Iterable[bytes]) -> int:
+        if not self._originals:
+            return hash_all(keys, records)
         hashes = list(map(version_hash, keys, records))
         return sum(map(self._originals.get, hashes, hashes))
 
@@ -155,16 +176,22 @@ class View:
 def kept(versions: Iterable[KeyValue], revision: int, compact_revision: int) -> Iterator[KeyValue]:
     """One key's versions, oldest first, up to `revision` that a compaction keeps."""
     seen = [kv for kv in versions if kv.mod_revision <= revision]
-    pairs = zip(seen, [*seen[1:], None], strict=False)
-    return (kv for kv, following in pairs if _is_kept(kv, following, compact_revision))
+    spans = _spans([kv.key for kv in seen], [kv[1:] for kv in seen])
+    return (kv for kv, span in zip(seen, spans, strict=True) if _is_kept(span, compact_revision))
 
 
-def _is_kept(kv: KeyValue, following: KeyValue | None, compact_revision: int) -> bool:
+def _spans(keys: Sequence[bytes], heads: Sequence[_Head]) -> list[_Span]:
+    """Of versions in order."""
+    following = zip([*keys[1:], None], [*map(_MADE, heads[1:]), 0], strict=True)
+    return [
+        (head[1], (replaced if key == other else _NEVER) if head[2] else head[1])
+        for key, head, (other, replaced) in zip(keys, heads, following, strict=False)
+    ]
+
+
+def _is_kept(span: _Span, compact_revision: int) -> bool:
     """A compaction keeps each version above it, and the newest at or below it, unless that is an
     older tombstone: all at the very revision stay, so that a watch from there on sees them (etcd's
     rule)."""
-    if kv.mod_revision >= compact_revision:
-        return True
-    if following is not None and following.key == kv.key:
-        return kv.version > 0 and following.mod_revision > compact_revision
-    return kv.version > 0
+    made, end = span
+    return made >= compact_revision or end > compact_revision

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import random
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from racos.backup.pages import PAGE_BYTES
 from racos.backup.reader import BadDatabase, Database
-from racos.backup.writer import Layout
+from racos.backup.writer import Layout, Writer
 from tests.backup.files import Buckets, save, written
 
 
@@ -119,3 +120,29 @@ def test_a_branch_that_names_itself(tmp_path: Path) -> None:
 def test_keys_of_which_a_page_holds_no_two(size, tmp_path):
     entries = [(b"%02d" % number + bytes(size), b"x") for number in range(9)]
     assert read(save(tmp_path / "db", written({b"authUsers": entries}))) == {b"authUsers": entries}
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_entries_that_come_together_make_the_file_that_single_ones_do(seed: int) -> None:
+    rng = random.Random(seed)
+    sizes = rng.choices([0, 20, 996, 1000, 2016, PAGE_BYTES - 40, 3 * PAGE_BYTES], k=600)
+    entries = [(b"%08d" % number, bytes(size)) for number, size in enumerate(sizes)]
+    cuts = [0, *sorted(rng.choices(range(600), k=40)), 600]
+    parts = [dict(entries[start:stop]) for start, stop in pairwise(cuts)]
+    layout = Layout()
+    layout.begin_bucket(b"key")
+    for part in parts:
+        layout.add_lengths([*part], map(len, part.values()))
+    writer = Writer(layout.finish())
+    writer.begin_bucket(b"key")
+    for part in parts:
+        writer.add_all([*part], [*part.values()])
+    writer.finish()
+    assert b"".join(writer.take()) == written({b"key": entries})
+
+
+def test_keys_that_come_together_must_be_in_order_too() -> None:
+    layout = Layout()
+    layout.begin_bucket(b"b")
+    with pytest.raises(AssertionError, match="order"):
+        layout.add_lengths([b"1", b"3", b"2"], [1, 1, 1])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -25,12 +26,14 @@ from racos.mvcc.command import (
     LeaseGrant,
     Load,
     Put,
+    Puts,
     Txn,
 )
 from racos.mvcc.digest import digest
 from racos.mvcc.encoding import FINAL_NUMBER, past_key
 from racos.mvcc.store import Store
 from tests.backup.files import backup, facts_of, nothing_to_load, save, settle
+from tests.mvcc.test_view import with_all_kinds_of_versions
 
 
 def filled(*commands: Command) -> Store:
@@ -161,3 +164,26 @@ def test_names_may_be_added_one_by_one() -> None:
         sorting.add(name)
     sorting.finish()
     assert list(sorting.in_order(Store().view())) == [(0, names[1]), (0, names[0])]
+
+
+async def test_the_file_is_the_one_of_earlier_releases() -> None:
+    store = with_all_kinds_of_versions(Store())
+    store.apply(Compact(1000))
+    store.apply(DeleteRange(b"k1", b"k6"))
+    assert (await backup(store))[-32:].hex()[:16] == "fd7e1b09e52ad832"
+
+
+async def test_a_version_takes_about_30_bytes_and_its_key_meanwhile() -> None:
+    store, count = Store(), 60_000
+    for start in range(0, count, 1000):
+        keys = [b"%020d" % (number * 7919 % count) for number in range(start, start + 1000)]
+        store.put_all(Puts(keys, [b""] * 1000))
+    snapshot = Snapshot(store.view(), nothing_to_load, facts_of(store))
+    tracemalloc.start()
+    try:
+        await snapshot.prepare()
+        held, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert held < count * (35 + 20)
+    assert peak < 1.5 * held

@@ -12,6 +12,7 @@ from racos.mvcc.command import (
     Alarm,
     AlarmKind,
     AlarmSwitch,
+    CodedValue,
     Command,
     Compact,
     DeleteRange,
@@ -27,6 +28,7 @@ from racos.mvcc.command import (
 from racos.mvcc.encoding import LIVE, encode_record
 from racos.mvcc.errors import ClusterCorrupt, SpaceExceeded, StoreError
 from racos.mvcc.fingerprint import Fingerprint
+from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.store import Store
 from tests.mvcc.calls import Calls
 from tests.mvcc.coded import load
@@ -166,3 +168,46 @@ def test_corrupt_refuses_every_change(command: Command) -> None:
     with pytest.raises(ClusterCorrupt):
         store.apply(command)
     assert store.state_digest() == before
+
+
+def with_all_kinds_of_versions(store: Store) -> Store:
+    """Keys that are the beginnings of others, with none, one and many past versions."""
+    keys = [b"\0", b"\0\0", b"a", b"a\0", b"a\0\1", b"a\0\xff", *(b"k%03d" % n for n in range(600))]
+    for number, key in enumerate(keys):
+        for version in range((1, 9, 2, 1, 3)[number % 5] + 3 * (key == b"\0")):
+            store.apply(Put(key, b"%d" % version * (number % 7)))
+        if number % 4 == 1:
+            store.apply(DeleteRange(key))
+    store.apply(LeaseGrant(-5, 60))
+    store.apply(Txn((), (Put(b"a", b"1"), Put(b"leased", b"", -5), Put(b"a", b"2"))))
+    return store
+
+
+def test_the_hash_is_the_one_of_earlier_releases() -> None:
+    """Members are compared by it while they are upgraded."""
+    store = with_all_kinds_of_versions(Store())
+    store.apply(Put(b"large", CodedValue(5000, b"d" * 32, (b"f" * 16,) * 3, 1, 0, 0)))
+    found = []
+    for revision in (1, 1000, store.revision):
+        work = Fingerprint(store.view(), revision)
+        while not work.step(7):
+            pass
+        found.append(work.value)
+    assert found == [1054706992, 568153958, 3836720753]
+
+
+@pytest.mark.parametrize("count", [1, 2, 4, 256])
+def test_steps_read_each_version_once(count: int) -> None:
+    class Counting(MemoryShelf):
+        read = 0
+
+        def scan(self, start, end, reverse=False):
+            for entry in super().scan(start, end, reverse):
+                self.read += 1
+                yield entry
+
+    store = with_all_kinds_of_versions(Store(shelf := Counting()))
+    shelf.read = 0
+    steps = list(store.view().steps(count))
+    assert shelf.read == sum(map(len, steps)) == store.usage.versions
+    assert max(map(len, steps)) <= 2 * count
