@@ -222,13 +222,14 @@ class Backend(Protocol):
         """Begin to give back space that nothing needs; returns at once."""
 
     def history(
-        self, start: int, end: int, keys: Bounds = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY, prev_kv: bool = True
     ) -> Iterable[tuple[int, Sequence[Event]]]:
         """(revision, events in order) for each revision in [start, end] that changed keys within
         `keys`, of those keys alone. One without events is a place to pause. Compacted if start is
         too old, or if a compaction comes while they are gone through.
 
         start == compact_revision is allowed and yields a tombstone kept there (etcd #19179).
+        Without `prev_kv`, events may lack the previous versions.
         """
 
     def subscribe(self, listener: Callable[[int, int], None]) -> Callable[[], None]:

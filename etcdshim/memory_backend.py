@@ -252,9 +252,9 @@ class MemoryBackend:
         """There is no disk."""
 
     def history(
-        self, start: int, end: int, keys: Bounds = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY, prev_kv: bool = True
     ) -> Iterable[tuple[int, Sequence[Event]]]:
-        return self._store.history(start, end, keys)
+        return self._store.history(start, end, keys, prev_kv)
 
     def subscribe(self, listener: Callable[[int, int], None]) -> Callable[[], None]:
         self._listeners.append(listener)

@@ -160,9 +160,9 @@ class NodeBackend:
         return await self._node.load(values, background=background)
 
     def history(
-        self, start: int, end: int, keys: Bounds = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY, prev_kv: bool = True
     ) -> Iterable[tuple[int, Sequence[Event]]]:
-        return self._node.history(start, end, keys)
+        return self._node.history(start, end, keys, prev_kv)
 
     def subscribe(self, listener: Callable[[int, int], None]) -> Callable[[], None]:
         return self._node.subscribe(listener)

@@ -147,9 +147,10 @@ def read_in_steps(
     answer_end = first + limits.watch_catch_up_revisions - 1
     end = first + _SPARSE * limits.watch_catch_up_revisions - 1
     found = _Found([watcher for watcher in watchers if watcher.position <= end], limits)
+    prev_kv = any(watcher.prev_kv for watcher in watchers)
     seen = 0
     while first <= (last := min(end, newest())):
-        for revision, events in backend.history(first, last, found.keys):
+        for revision, events in backend.history(first, last, found.keys, prev_kv):
             if not events:
                 yield
             for event in events:

@@ -7,9 +7,9 @@ the shelf, as the names of the keys each revision changed. Their versions are th
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import TypeAlias
 
 from racos.mvcc.bounds import EVERY_KEY, Bounds, is_within, searched
@@ -31,15 +31,15 @@ from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.keyindex import KeyIndex, Replaced
 from racos.mvcc.lazy import Lazy
 from racos.mvcc.records import RECORD_OVERHEAD_BYTES
+from racos.mvcc.replay import Names, differ, replay, replay_all
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.sums import version_hash
 from racos.mvcc.usage import Usage
 
 Entry: TypeAlias = list[Change] | Written  # what one revision did; nearly all are one plain put
 
-_Names: TypeAlias = list[tuple[bool, bytes]]  # of a revision's changes: whether it deletes, the key
 # Revisions that were wanted, where to go on, and how many changes were looked at.
-_Searched: TypeAlias = tuple[Collection[int], int, int]
+_Searched: TypeAlias = tuple[list[int], int, int]
 
 FIRST_WRITE = 2  # revision 1 is the empty store
 RECENT_BYTES = 16 << 20
@@ -47,6 +47,8 @@ FEW_EVENTS = 512  # of a revision, are made at once
 _ALL = slice(None)
 _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
 _READ_AHEAD_BYTES = 8 << 10  # of such entries; a client that writes alone leaves one for each put
+# Events of several revisions that are made at once; the fewest again if they had so many bytes.
+_REPLAYED_MIN, _REPLAYED_MAX, _REPLAYED_BYTES = 4, 64, 1 << 20
 _PASSED_MAX = 4096  # changes to other keys than a reader wants, about a millisecond
 # What a compaction spares of the versions that its own revision replaced: the small objects that go
 # with a lease they share, or one as large as a request may be. Members compare what is left, so
@@ -86,7 +88,7 @@ class History:
         self._written = index.written_bytes  # when something was saved last
         self._bytes_max = recent_bytes
         # The part of the shelf that was read last: its first revision, and the changes from there.
-        self._chunk: tuple[int, list[_Names]] = (0, [])
+        self._chunk: tuple[int, list[Names]] = (0, [])
         self._spared: tuple[int, int | None] = (0, None)  # the last answer of `_find_spared`
 
     @property
@@ -175,22 +177,63 @@ class History:
         def make(part: slice) -> Sequence[Event]:
             return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
 
-        is_long = len(entry) > FEW_EVENTS and _differ(names_of(entry))
+        is_long = len(entry) > FEW_EVENTS and differ(names_of(entry))
         return Lazy(len(entry), make) if is_long else make(_ALL)
 
+    def between(
+        self, first: int, last: int, keys: Bounds, compacted: Callable[[], int], prev_kv: bool
+    ) -> Iterator[tuple[int, Sequence[Event]]]:
+        """Those of [first, last] that changed a key within `keys`, with their `events`; and another
+        one whenever many changes were passed, so that the reader can pause. Without `prev_kv`,
+        events may lack the previous versions. Raises Inconsistent, and as `events` does.
+
+        Those on the shelf are made for several revisions at a time: for few at first, and while
+        values are large, as the reader may stop at any of them.
+        """
+        ahead: dict[int, list[Event]] = {}
+        count = _REPLAYED_MIN
+        for revisions in self._revisions(first, last, keys, compacted):
+            for place, revision in enumerate(revisions):
+                if revision >= self._first_recent:
+                    yield revision, self.events(revision, compacted(), keys, compacted)
+                    continue
+                is_bare = self._is_bare(revision, compacted())
+                if revision not in ahead:
+                    changes = self._simple_changes(revisions[place : place + count], keys, count)
+                    ahead = replay_all(self._index, changes, prev_kv) if changes else {}
+                    is_large = _inline_bytes(chain(*ahead.values())) > _REPLAYED_BYTES
+                    count = _REPLAYED_MIN if is_large else min(2 * count, _REPLAYED_MAX)
+                if revision in ahead:
+                    yield revision, _told(revision, ahead.pop(revision), is_bare)
+                else:
+                    yield revision, self._stored_events(revision, keys, compacted, prev_kv)
+
+    def _simple_changes(
+        self, revisions: Sequence[int], keys: Bounds, count: int
+    ) -> dict[int, Names]:
+        """About so many within `keys`, of the first revisions that `replay_all` can take."""
+        first, chunk = self._chunk_of(revisions[0])
+        found: dict[int, Names] = {}
+        for revision in revisions:
+            if count <= 0 or revision >= first + len(chunk):
+                break
+            names = chunk[revision - first]
+            if len(names) > FEW_EVENTS or not differ(names := _within(names, keys)):
+                break
+            found[revision] = names
+            count -= len(names)
+        return found
+
     def _stored_events(
-        self, revision: int, keys: Bounds, compacted: Callable[[], int]
+        self, revision: int, keys: Bounds, compacted: Callable[[], int], prev_kv: bool = True
     ) -> Sequence[Event]:
-        names = self._names(revision)
-        if keys != EVERY_KEY:
-            stop = searched(keys)
-            names = [name for name in names if bisect_right(keys, name[1], 0, stop) & 1]
+        names = _within(self._names(revision), keys)
 
         def make(part: slice) -> Sequence[Event]:
             is_bare = self._is_bare(revision, compacted())
-            return _told(revision, self._read(revision, names[part]), is_bare)
+            return _told(revision, replay(self._index, revision, names[part], prev_kv), is_bare)
 
-        is_long = len(names) > FEW_EVENTS and _differ(names)
+        is_long = len(names) > FEW_EVENTS and differ(names)
         return Lazy(len(names), make) if is_long else make(_ALL)
 
     def _is_bare(self, revision: int, compact_revision: int) -> bool:
@@ -199,18 +242,16 @@ class History:
             raise Compacted(f"revision {revision} has been compacted")
         return revision == compact_revision and not self.keeps_replaced(revision)
 
-    def revisions(
+    def _revisions(
         self, first: int, last: int, keys: Bounds, compacted: Callable[[], int]
-    ) -> Iterator[int]:
-        """Those of [first, last] that changed a key within `keys`; and another one whenever many
-        changes were passed, so that the reader can pause.
+    ) -> Iterator[Sequence[int]]:
+        """Those of `between`, some at a time.
 
         Much cheaper than to look at the events of each: most of what a watcher has missed concerns
         others. Those on the shelf come entry by entry, so that their events need not read it again.
-        Raises Inconsistent, and as `events` does.
         """
         if keys == EVERY_KEY:
-            yield from range(first, last + 1)
+            yield range(first, last + 1)
             return
         passed = 0
         while first <= last:
@@ -218,11 +259,11 @@ class History:
                 raise Compacted(f"revision {first} has been compacted")
             search = self._search_stored if first < self._first_recent else self._search_recent
             found, first, changes = search(first, last, keys)
-            yield from found
+            yield found
             passed += changes
             if passed >= _PASSED_MAX and first - 1 not in found:
                 passed = 0
-                yield first - 1
+                yield (first - 1,)
 
     def _search_stored(self, first: int, last: int, keys: Bounds) -> _Searched:
         start, chunk = self._chunk_of(first)
@@ -233,7 +274,7 @@ class History:
             for _, key in names
             if bisect_right(keys, key, 0, stop) & 1
         }
-        return found, first + len(part), sum(map(len, part))
+        return list(found), first + len(part), sum(map(len, part))
 
     def _search_recent(self, first: int, last: int, keys: Bounds) -> _Searched:
         found: list[int] = []
@@ -363,33 +404,17 @@ class History:
             return True
         return start < 0 and any(islice(self.changes_since(revision), count, count + 1))
 
-    def _read(self, revision: int, names: Sequence[tuple[bool, bytes]]) -> Sequence[Event]:
-        """Events of a revision that is not in memory any more: all that it has of these keys.
-        Raises Inconsistent."""
-        pairs: dict[bytes, list[tuple[KeyValue, KeyValue | None]]] = {}
-        for key, number in Counter(key for _, key in names).items():
-            pairs[key] = self._index.changes(key, revision, number)
-            if len(pairs[key]) != number:
-                found = f"{len(pairs[key])} of its {number} versions"
-                raise Inconsistent(f"history of revision {revision}: {key!r} has {found}")
-            pairs[key].reverse()
-        events = []
-        for is_delete, key in names:
-            kv, before = pairs[key].pop()
-            events.append(Event(is_delete, kv, before))
-        return events
-
-    def _names(self, revision: int) -> _Names:
+    def _names(self, revision: int) -> Names:
         """The keys that a revision on the shelf changed, in order. Raises Inconsistent."""
         first, chunk = self._chunk_of(revision)
         return chunk[revision - first]
 
-    def _chunk_of(self, revision: int) -> tuple[int, list[_Names]]:
+    def _chunk_of(self, revision: int) -> tuple[int, list[Names]]:
         """Consecutive revisions on the shelf, this one among them: the first, and their names."""
         first, chunk = self._chunk
         if not first <= revision < first + len(chunk):
             first, data = self._find_chunk(revision)
-            chunk = decode_changes(data)
+            chunk = [*decode_changes(data)]
             if revision >= first + len(chunk):
                 raise _unknown(revision)
             if len(data) < _READ_AHEAD_BYTES:
@@ -397,7 +422,7 @@ class History:
             self._chunk = (first, chunk)
         return self._chunk
 
-    def _read_ahead(self, first: int, chunk: list[_Names], room_bytes: int) -> None:
+    def _read_ahead(self, first: int, chunk: list[Names], room_bytes: int) -> None:
         """Add the entries that follow, as far as there is room."""
         start, end = changes_key(first + len(chunk)), changes_key(self._first_recent)
         for entry, data in self._shelf.scan(start, end):
@@ -445,9 +470,16 @@ def _unknown(revision: int) -> Inconsistent:
     return Inconsistent(f"history of revision {revision}: nothing says what changed")
 
 
-def _differ(names: Sequence[tuple[bool, bytes]]) -> bool:
-    """Whether no key was changed twice: then each event can be made by itself."""
-    return len({key for _, key in names}) == len(names)
+def _within(names: Names, keys: Bounds) -> Names:
+    if keys == EVERY_KEY:
+        return names
+    stop = searched(keys)
+    return [name for name in names if bisect_right(keys, name[1], 0, stop) & 1]
+
+
+def _inline_bytes(events: Iterable[Event]) -> int:
+    versions = [kv for _, *both in events for kv in both if kv is not None]
+    return sum([len(kv.value) for kv in versions if isinstance(kv.value, bytes)])
 
 
 def _told(revision: int, events: Sequence[Event], is_bare: bool) -> Sequence[Event]:

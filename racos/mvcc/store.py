@@ -440,19 +440,21 @@ class Store:
         return self.range(Range(key, range_end, revision=revision, count_only=True)).count
 
     def history(
-        self, start: int, end: int, keys: Bounds = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY, prev_kv: bool = True
     ) -> Iterator[tuple[int, Sequence[Event]]]:
         """(revision, events in order) for each revision in [start, end] up to the newest that
         changed keys within `keys`; of those keys alone. After many changes to other keys there is
         one without events, where the reader may pause.
 
         Raises Compacted, at once or while iterating, when a revision is below compact_revision. At
-        compact_revision itself prev_kv may be missing (see `History.keeps_replaced`).
+        compact_revision itself prev_kv may be missing (see `History.keeps_replaced`); so it may
+        anywhere if it is not asked for.
         """
         if start < self.compact_revision:
             raise Compacted(f"revision {start} is below {self.compact_revision}")
         first = max(start, FIRST_WRITE, self.compact_revision)
-        return self._iterate_history(first, min(end, self.revision), keys)
+        last = min(end, self.revision)
+        return self._history.between(first, last, keys, lambda: self.compact_revision, prev_kv)
 
     def commit(self, sequence: int = 0) -> None:
         """Make all that was applied one step of the shelf, which rests on a record of the log."""
@@ -747,15 +749,6 @@ class Store:
             raise FutureRevision(f"revision {revision} is above {self.revision}")
         if revision < self.compact_revision:
             raise Compacted(f"revision {revision} is below {self.compact_revision}")
-
-    def _iterate_history(
-        self, start: int, end: int, keys: Bounds
-    ) -> Iterator[tuple[int, Sequence[Event]]]:
-        def compacted() -> int:
-            return self.compact_revision
-
-        for revision in self._history.revisions(start, end, keys, compacted):
-            yield revision, self._history.events(revision, compacted(), keys, compacted)
 
 
 def _done(revision: int, *, is_delete: bool) -> PutResult | DeleteResult:

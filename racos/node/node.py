@@ -495,12 +495,12 @@ class Node:
             listener(first, last)
 
     def history(
-        self, start: int, end: int, keys: Bounds = EVERY_KEY
+        self, start: int, end: int, keys: Bounds = EVERY_KEY, prev_kv: bool = True
     ) -> Iterable[tuple[int, Sequence[Event]]]:
         """See `Store.history`; Unavailable as `range`."""
         if not self.driver.proof.proven:
             self._check_readable()
-        return self.driver.store.history(start, end, keys)
+        return self.driver.store.history(start, end, keys, prev_kv)
 
     # -- leases ------------------------------------------------------------------------------------
 

@@ -4,9 +4,11 @@ import asyncio
 import gc
 import random
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 
 import pytest
 
+from etcdshim import memory_backend
 from etcdshim.api.header import Headers
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
@@ -17,8 +19,10 @@ from etcdshim.watches.reader import Reader
 from racos.errors import Corrupt
 from racos.mvcc.bounds import is_within
 from racos.mvcc.command import DeleteRange, Put, Txn
+from racos.mvcc.store import Store
 from tests.etcdshim.fakes import make_server, summary, told_at_once
 from tests.etcdshim.test_watch import limited
+from tests.mvcc.test_rewind import CountingShelf
 
 ALL = {"key": b"a", "range_end": b"z"}
 
@@ -397,13 +401,30 @@ async def test_who_is_compacted_or_leaves_meanwhile_takes_nobody_with_him():
         assert (await early.next()).compact_revision == 700
 
 
+@pytest.mark.parametrize("wants", [(False, True), (True, False), (False, False)])
+async def test_who_asks_for_previous_versions_gets_them_from_a_pass_that_is_shared(
+    wants, monkeypatch
+):
+    shelf = CountingShelf()
+    monkeypatch.setattr(memory_backend, "Store", partial(Store, shelf, recent_bytes=0))
+    server = make_server()
+    for value in (b"1", b"2"):
+        await server.put(b"k", value)
+    streams = [[{"key": b"k", "start_revision": 3, "prev_kv": each}] for each in wants]
+    shelf.searches = 0
+    async with coming(server, streams) as clients:
+        found = [event.prev_kv.value for each in clients for event in await events_of(each)]
+    assert found == [b"1" if each else b"" for each in wants]
+    assert shelf.searches == 1 + any(wants), "one for the names of its changes"
+
+
 async def test_a_history_that_cannot_be_read_ends_only_the_streams_that_need_it(monkeypatch):
     server, history = make_server(), MemoryBackend.history
 
-    def damaged(backend, first, last, keys):
+    def damaged(backend, first, last, keys, prev_kv):
         if is_within(b"k0", keys):
             raise Corrupt("a version of k0")
-        return history(backend, first, last, keys)
+        return history(backend, first, last, keys, prev_kv)
 
     write(server, puts(2))
     monkeypatch.setattr(MemoryBackend, "history", damaged)

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from racos.mvcc.command import DeleteRange, Put, Range
+from racos.mvcc.encoding import PAST
 from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.lease import LeaseTable
 from racos.mvcc.longrange import KEYS_PER_STEP
@@ -98,6 +99,10 @@ class CountingShelf(MemoryShelf):
     def scan(self, start, end, reverse=False):
         self.searches += reverse
         return super().scan(start, end, reverse)
+
+    def many(self, keys):
+        self.searches += sum(key.startswith(PAST) for key in keys)
+        return super().many(keys)
 
     def lasts(self, starts, ends):
         self.searches += len(starts)
