@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from itertools import cycle
 from statistics import median
+
+import grpc
 
 from cluster.find import NotFound, find_program
 from cluster.stock import EtcdCluster
@@ -29,8 +31,9 @@ PATIENCE_SECONDS = 120.0
 class Client:
     """Of one system; its keys are below `prefix`, which each history changes."""
 
-    def __init__(self, stubs: Sequence[KVStub], size: int) -> None:
-        self._stubs = cycle(stubs)
+    def __init__(self, channels: Sequence[grpc.Channel], size: int) -> None:
+        self.channels = channels
+        self._stubs = cycle(map(KVStub, channels))
         self._value = bytes(size)
         self.prefix = b""
         self.revisions: list[int] = []
@@ -112,8 +115,10 @@ def compare(clients: Sequence[Client], name: str) -> list[float]:
     return [median(each) for each in zip(*seconds, strict=True)]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+@contextmanager
+def side_by_side(description: str) -> Iterator[list[Client]]:
+    """Clients of Racos and of etcd, as the command line says."""
+    parser = argparse.ArgumentParser(description=description.partition("\n")[0])
     parser.add_argument("--etcd", metavar="FILE", help="else the first on the PATH")
     parser.add_argument("--size", type=int, default=256, help="bytes of a value")
     options = parser.parse_args()
@@ -125,13 +130,20 @@ def main() -> None:
         clients = []
         for make in (LocalCluster, lambda: EtcdCluster(etcd=options.etcd)):
             endpoints = stack.enter_context(make()).endpoints()
-            stubs = [KVStub(stack.enter_context(channel(each))) for each in endpoints]
-            clients.append(Client(stubs, options.size))
+            channels = [stack.enter_context(channel(each)) for each in endpoints]
+            clients.append(Client(channels, options.size))
         print(f"{'':38}{'Racos':>12}{'etcd':>12}{'ratio':>8}")
+        yield clients
+
+
+def print_row(name: str, own: float, other: float) -> None:
+    print(f"{name:38}{own * 1000:9.1f} ms{other * 1000:9.1f} ms{own / other:8.2f}", flush=True)
+
+
+def main() -> None:
+    with side_by_side(__doc__) as clients:
         for name in HISTORIES:
-            own, other = compare(clients, name)
-            times = f"{own * 1000:9.1f} ms{other * 1000:9.1f} ms"
-            print(f"{name:38}{times}{own / other:8.2f}", flush=True)
+            print_row(name, *compare(clients, name))
 
 
 if __name__ == "__main__":
