@@ -115,7 +115,7 @@ class Snapshot:
     async def _sort(self) -> Sorting:
         """Name all versions."""
         names = Sorting()
-        for keys, numbers, records in self._view.kept_steps(_STEP):
+        for keys, numbers, records in self._view.steps(_STEP):
             names.add_all(
                 (kv.mod_revision, kv.key, encoded_size(kv), not kv.version, number)
                 for kv, number in zip(decode_records(keys, records), numbers, strict=True)

@@ -31,7 +31,7 @@ class Named(NamedTuple):
     key: bytes
     size: int  # of its entry in the file
     is_tombstone: bool
-    number: int = PRESENT  # see `View.kept_steps`
+    number: int = PRESENT  # see `View.steps`
 
 
 _Fields = tuple[int, bytes, int, bool, int]  # of a Named; `marshal` takes plain tuples only
@@ -39,7 +39,7 @@ _named = partial(tuple.__new__, Named)
 
 
 class Sorting:
-    """`add` all names in any order, `finish`, then iterate as often as wanted."""
+    """`add` all names in any order, `finish`, then `take` them."""
 
     def __init__(self) -> None:
         self._runs: list[list[bytes]] = []
@@ -60,17 +60,18 @@ class Sorting:
         starts = range(0, len(names), _BLOCK)
         self._runs.append([marshal.dumps(names[start : start + _BLOCK]) for start in starts])
 
-    def in_order(self, view: View) -> Iterator[tuple[int, Named] | None]:
+    def in_order(self, view: View) -> Iterator[tuple[int, Named]]:
+        """For programs that use this class: as `take`, without pauses, and as often as wanted."""
+        return filter(None, _merged(self._runs, view))
+
+    def take(self, view: View) -> Iterator[tuple[int, Named] | None]:
         """(place within its revision, name) of every version; and None for each that is put aside
-        until all of its revision are there, so that the reader can pause after so many items.
+        until all of its revision are there, so that the reader can pause after so many items. The
+        names give their memory back as they go.
 
         Which place a change had is known as far back as the history goes; before it, places are
         given by key order.
         """
-        return _merged(self._runs, view)
-
-    def take(self, view: View) -> Iterator[tuple[int, Named] | None]:
-        """As `in_order`, for the last time: the names give their memory back as they go."""
         runs, self._runs = self._runs, []
         return _merged(map(_emptied, runs), view)
 

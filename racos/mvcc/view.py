@@ -66,21 +66,16 @@ class View:
         # By the hash of a version whose value was coded anew since: the one that is in that sum.
         self._originals: dict[int, int] = {}
 
-    def steps(self, count: int) -> Iterator[list[KeyValue]]:
+    def steps(self, count: int) -> Iterator[Stored]:
         """All versions in key order, each key's oldest first; a step looks at about so many,
-        however many one key has. Raises Corrupt at the end if what was read is not what was
-        written."""
-        return (decode_records(keys, records) for keys, _, records in self.kept_steps(count))
-
-    def kept_steps(self, count: int) -> Iterator[Stored]:
-        """As `steps`, not decoded, and with their numbers for `named`: one revision may change a
-        key more than once."""
+        however many one key has. Their numbers are for `named`: one revision may change a key more
+        than once. Raises Corrupt at the end if what was read is not what was written."""
         compacted = self.compact_revision
         for part, spans in self._steps(count):
             yield part.at([at for at, span in enumerate(spans) if _is_kept(span, compacted)])
 
     def live_steps(self, count: int, revision: int) -> Iterator[Stored]:
-        """As `kept_steps`, of the versions that a read at a revision of this view shows."""
+        """As `steps`, of the versions that a read at a revision of this view shows."""
         for part, spans in self._steps(count):
             yield part.at([at for at, (made, end) in enumerate(spans) if made <= revision < end])
 

@@ -166,6 +166,16 @@ def test_names_may_be_added_one_by_one() -> None:
     assert list(sorting.in_order(Store().view())) == [(0, names[1]), (0, names[0])]
 
 
+def test_a_program_gets_nothing_but_names_and_as_often_as_it_wants() -> None:
+    view = filled(Txn((), (Put(b"b"), Put(b"a")))).view()
+    sorting, names = Sorting(), [Named(2, b"a", 9, False), Named(2, b"b", 9, False)]
+    for name in names:
+        sorting.add(name)
+    sorting.finish()
+    for _ in range(2):
+        assert list(sorting.in_order(view)) == [(0, names[1]), (1, names[0])]
+
+
 async def test_the_file_is_the_one_of_earlier_releases() -> None:
     store = with_all_kinds_of_versions(Store())
     store.apply(Compact(1000))

@@ -25,7 +25,7 @@ from racos.mvcc.command import (
     Range,
     Txn,
 )
-from racos.mvcc.encoding import LIVE, encode_record
+from racos.mvcc.encoding import LIVE, decode_records, encode_record
 from racos.mvcc.errors import ClusterCorrupt, SpaceExceeded, StoreError
 from racos.mvcc.fingerprint import Fingerprint
 from racos.mvcc.shelf import MemoryShelf
@@ -107,8 +107,8 @@ def test_steps_of_any_size_show_the_same_whatever_is_written_between_them(seed: 
         pass
     for count in (1, 2, 3, 7):
         found, stepwise = [], Fingerprint(view, at)
-        for versions in view.steps(count):
-            found += versions
+        for keys, _, records in view.steps(count):
+            found += decode_records(keys, records)
             write(rng.randrange(2))
         assert found == expected
         while not stepwise.step(count):
@@ -208,6 +208,6 @@ def test_steps_read_each_version_once(count: int) -> None:
 
     store = with_all_kinds_of_versions(Store(shelf := Counting()))
     shelf.read = 0
-    steps = list(store.view().steps(count))
+    steps = [step.keys for step in store.view().steps(count)]
     assert shelf.read == sum(map(len, steps)) == store.usage.versions
     assert max(map(len, steps)) <= 2 * count

@@ -138,7 +138,7 @@ def test_who_reads_everything_in_steps_passes_each_about_once(counted, before, r
     before(counted)
     view = (Store(counted.index) if restarted else counted.store).view()
     counted.passed()
-    assert {kv.key for versions in view.steps(50) for kv in versions} >= set(NAMES)
+    assert {key for step in view.steps(50) for key in step.keys} >= set(NAMES)
     assert counted.passed() < 6 * KEYS
 
 
