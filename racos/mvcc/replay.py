@@ -1,7 +1,7 @@
 """Events that are no longer in memory, made anew from the versions on the shelf.
 
 Versions are looked up by their names, many in one call. The one before takes a search through its
-key's past: only if it is wanted, and not among the events.
+key's past: only if it is wanted, and not among the events. A deletion always takes one.
 """
 
 from __future__ import annotations
@@ -39,25 +39,32 @@ def replay_all(
     """As `replay`, of ascending revisions of which none changed a key twice, and between which no
     other one changed their keys. It stops before one that lacks a version: `replay` says why."""
     listed = [(at, is_delete, key) for at, names in changes.items() for is_delete, key in names]
-    puts = iter(index.named([(at, key, PRESENT) for at, is_delete, key in listed if not is_delete]))
-    records = [None if is_delete else next(puts) for _, is_delete, _ in listed]
-    firsts: dict[bytes, tuple[int, bytes | None]] = {}
-    for (at, _, key), record in zip(listed, records, strict=True):
-        firsts.setdefault(key, (at, record))
-    wanted = {
-        key: at - 1
-        for key, (at, record) in firsts.items()
-        # A deletion is believed only if there was something to delete.
-        if record is None or (prev_kv and record_fields(record)[2] > 1)
-    }
-    last = index.past_records_at(wanted)
+    names = [(at, key, PRESENT) for at, is_delete, key in listed if not is_delete]
+    records = index.named(names)
+    last = index.past_records_at(_needing_a_search(names, records)) if prev_kv else {}
     events: dict[int, list[Event]] = {at: [] for at in changes}
-    for (at, is_delete, key), record in zip(listed, records, strict=True):
-        before, last[key] = last.get(key), record
-        if (before if is_delete else record) is None:
+    puts = iter(records)
+    for at, is_delete, key in listed:
+        before, found = last.get(key) if prev_kv else None, []
+        last[key] = record = None if is_delete else next(puts)
+        if is_delete:  # the name of a tombstone is not known
+            found = [Event(True, *pair) for pair in index.changes(key, at, 1)]
+        elif record:
+            found = [event_of((key, record, before), at)]
+        if len(found) != 1:
             return {revision: each for revision, each in events.items() if revision < at}
-        events[at].append(event_of((key, record, before if prev_kv else None), at))
+        events[at] += found
     return events
+
+
+def _needing_a_search(
+    names: Sequence[tuple[int, bytes, int]], records: Sequence[bytes | None]
+) -> dict[bytes, int]:
+    """The keys that were live before the first of their puts, and the revision before that."""
+    firsts: dict[bytes, tuple[int, bytes | None]] = {}
+    for (at, key, _), record in zip(names, records, strict=True):
+        firsts.setdefault(key, (at - 1, record))
+    return {key: at for key, (at, put) in firsts.items() if put and record_fields(put)[2] > 1}
 
 
 def _searched(index: KeyIndex, revision: int, names: Names) -> list[Event]:

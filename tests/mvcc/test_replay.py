@@ -108,7 +108,7 @@ def test_previous_versions_are_searched_if_there_are_any_and_they_are_wanted(pre
 
 
 def test_they_are_not_decoded_either_for_who_does_not_want_them():
-    store = reopened([Put(b"k"), Put(b"k"), DeleteRange(b"k")])
+    store = reopened([Put(b"k"), Put(b"k"), Put(b"k")])
     assert [event.prev_kv for _, event in told(store, 1, 9999, EVERY_KEY, False)] == [None] * 3
 
 
@@ -146,11 +146,13 @@ def test_all_before_a_hole_are_told_and_then_the_hole(last, prev_kv):
         next(history)
 
 
-def test_a_deletion_of_which_nothing_is_left_is_a_hole():
+@pytest.mark.parametrize("first", [2, 3])
+@pytest.mark.parametrize("prev_kv", [True, False])
+def test_a_deletion_without_its_tombstone_is_a_hole(first, prev_kv):
     store = reopened([Put(b"k"), DeleteRange(b"k")])
-    store.shelf.delete_range(b"v", b"w")
+    store.shelf.delete_range(past_key(b"k", 3, 0), b"w")
     with pytest.raises(Inconsistent, match="revision 3: b'k' has 0 of its 1 versions"):
-        told(store, 3, 3, EVERY_KEY, False)
+        told(store, first, 3, EVERY_KEY, prev_kv)
 
 
 def test_a_compaction_passes_those_that_were_made_ahead():
