@@ -12,6 +12,7 @@ __all__ = ["TooFew", "for_clients", "for_index", "raise_limit"]
 _LIMIT_MIN = 512
 _PLENTY = 16_384  # from which on the index may keep all its files open
 _RESERVE = 256  # segments of the log, peers, backups
+_INDEX_PARTS = 8  # one in so many is left to the index, which has hundreds of files for a GiB
 
 
 class TooFew(Exception):
@@ -34,12 +35,13 @@ def raise_limit() -> int:
 def for_index() -> int:
     """How many files the index may keep open; -1: all."""
     limit = _limit()
-    return -1 if limit >= _PLENTY else limit // 8
+    return -1 if limit >= _PLENTY else limit // _INDEX_PARTS
 
 
 def for_clients() -> int:
     """Clients may have descriptors below this number: the kernel gives the lowest that is free."""
-    return _limit() - _RESERVE - max(for_index(), 0)
+    limit = _limit()
+    return limit - _RESERVE - limit // _INDEX_PARTS
 
 
 def _limit() -> int:

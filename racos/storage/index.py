@@ -44,7 +44,7 @@ from rocksdict import (
 
 from racos.errors import ShelfClosed, ShelfError, ShelfFull
 from racos.histogram import Histogram
-from racos.storage import descriptors
+from racos.storage import descriptors, merging
 from racos.storage.longstep import (
     COPIES,
     COPIES_END,
@@ -81,7 +81,6 @@ LARGE_VALUE_BYTES = 1024  # from here on a value is written once, beside the sor
 
 OWNER = b"\xffowner"  # format, member and cluster; above every key that others can scan
 DAMAGED = "DAMAGED"
-_VALUE_FILES = "blob_garbage_collection_age_cutoff"  # such a part of them may be rewritten
 _READ_AHEAD_BYTES = 64 << 10
 _MARKS_MAX = 64  # an iterator without a bound passes so many in a row; then another way is taken
 _first = itemgetter(0)
@@ -139,6 +138,7 @@ class Index:
         self._orders: list[list[bytes]] = [[], [], []]
         self._flusher: threading.Thread | None = None
         self._compactor: threading.Thread | None = None
+        self._merging = merging.Merging()
         self._is_closed = False
         self._damage = ""  # found by a read or by a flush; final
         self.flushes = Histogram(0.001, 14)  # noted by the one thread that flushes
@@ -380,7 +380,7 @@ class Index:
         """Flush what the log covers, and close the files. Reads that go on end in ShelfClosed."""
         if self._flusher is not None:
             self._flusher.join()
-        self._run_flush()
+        self._run_flush(is_last=True)
         self._is_closed = True
         if self._compactor is not None and self._compactor.is_alive():
             self._db.cancel_all_background(True)
@@ -414,9 +414,11 @@ class Index:
                 f"{self.directory}: index of another member, cluster or version: {found.decode()}"
             )
 
-    def _run_flush(self) -> None:
+    def _run_flush(self, *, is_last: bool = False) -> None:
         begun = time.perf_counter()
         try:
+            if not is_last:
+                self._merging.before_flush(self._db, self._flush_bytes, time.monotonic())
             self._db.flush()
             self.flushes.note(time.perf_counter() - begun)
         except Exception as error:  # as above; goes on on the owner's thread
@@ -426,11 +428,8 @@ class Index:
             self._damage = f"{self.directory}: index cannot be written: {error}"
 
     def _run_compaction(self) -> None:
-        """All of the value files are looked through, and not, as otherwise, the oldest only."""
         try:
-            self._db.set_options({_VALUE_FILES: "1.0"})
-            self._db.compact_range(None, None)
-            self._db.set_options({_VALUE_FILES: "0.25"})
+            self._merging.merge_all(self._db)
         except Exception as error:  # as above
             if not _lacks_space(error) and "Shutdown in progress" not in str(error):
                 self._damage = f"{self.directory}: index cannot be compacted: {error}"
@@ -642,7 +641,7 @@ def index_options(memtable_bytes: int = MEMTABLE_BYTES) -> Options:
     options.set_max_open_files(descriptors.for_index())
     options.set_enable_blob_files(True)
     options.set_min_blob_size(LARGE_VALUE_BYTES)
-    options.set_enable_blob_gc(True)
+    merging.set_up(options, may_open_many=descriptors.for_index() < 0)
     options.set_paranoid_checks(True)
     options.set_max_log_file_size(1 << 20)
     options.set_keep_log_file_num(2)
