@@ -639,6 +639,9 @@ def index_options(memtable_bytes: int = MEMTABLE_BYTES) -> Options:
     options.set_hard_pending_compaction_bytes_limit(0)
     options.set_max_background_jobs(2)
     options.set_max_open_files(descriptors.for_index())
+    # Values lie in the order of their keys, but RocksDB reads them one by one. The kernel shall
+    # notice a scan, and read ahead.
+    options.set_advise_random_on_open(False)
     options.set_enable_blob_files(True)
     options.set_min_blob_size(LARGE_VALUE_BYTES)
     merging.set_up(options, may_open_many=descriptors.for_index() < 0)
