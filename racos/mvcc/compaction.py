@@ -30,6 +30,7 @@ from racos.mvcc.encoding import (
 )
 from racos.mvcc.history import History, drop_changes
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.pace import Pieces, at_once
 from racos.mvcc.shelf import Shelf
 
 _Version: TypeAlias = tuple[bytes, bytes, bytes]  # key, entry of the shelf, record
@@ -49,14 +50,20 @@ class Compactor:
         # Versions go that were replaced up to this revision.
         self._replaced_to = revision - history.keeps_replaced(revision)
 
-    def step(self, versions_max: int) -> bool:
+    def step(self, versions_max: int, pieces: Pieces = at_once) -> bool:
         """Look at so many versions; whether everything is done."""
-        if self._cursor is not None:
-            self._cursor = self._drop_versions(self._cursor, versions_max)
-            return False
+        if self._cursor is None:
+            return any(map(self._drop_changes, pieces(versions_max)))
+        for count in pieces(versions_max):
+            self._cursor = self._drop_versions(self._cursor, count)
+            if self._cursor is None:
+                break
+        return False
+
+    def _drop_changes(self, entries_max: int) -> bool:
         # Not from the beginning: the shelf would pass all that the steps before have deleted.
         self._changes = next(self._shelf.keys(self._changes, after(CHANGES)), self._changes)
-        return drop_changes(self._shelf, self.revision, versions_max, self._changes)
+        return drop_changes(self._shelf, self.revision, entries_max, self._changes)
 
     def _drop_versions(self, cursor: bytes, versions_max: int) -> bytes | None:
         """Handle the entries from `cursor` on; where to go on, None at the end.

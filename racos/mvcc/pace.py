@@ -5,12 +5,20 @@ With steps of a fixed size it would never end beside clients that write more bet
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Final, TypeAlias
 
 from racos.mvcc.usage import Usage
 
 STEP_MAX: Final = 8192  # however much was written, as by one large deletion
 _OWED_MAX: Final = 16 * STEP_MAX  # that the next steps make up for
+
+# Cuts a step of so many entries into pieces. Who has a clock may end them early.
+Pieces: TypeAlias = Callable[[int], Iterable[int]]
+
+
+def at_once(entries: int) -> Iterable[int]:
+    return (entries,)
 
 
 class Pace:

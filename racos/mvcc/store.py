@@ -76,6 +76,7 @@ from racos.mvcc.longrange import evaluate_in_steps, is_long, load_in_steps
 from racos.mvcc.longtxn import Reading
 from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.members.table import MemberTable
+from racos.mvcc.pace import Pieces, at_once
 from racos.mvcc.preparation import Preparation
 from racos.mvcc.ranges import evaluate
 from racos.mvcc.recoding import recode
@@ -490,7 +491,7 @@ class Store:
         and who reads the past."""
         self._index.settle(EVERYTHING if keys_max is None else keys_max)
 
-    def compact_some(self, versions_max: int) -> bool:
+    def compact_some(self, versions_max: int, pieces: Pieces = at_once) -> bool:
         """Drop some of what compaction took out of sight; whether nothing is left to drop, or
         somebody still reads what was there before."""
         if self._views:
@@ -504,7 +505,7 @@ class Store:
                 self.shelf, self._index, self._history, self.compact_revision
             )
         self.settle()
-        if self._compactor.step(versions_max):
+        if self._compactor.step(versions_max, pieces):
             self._compacted = self._compactor.revision
             self._compactor = None
             self._spared = self._history.spared_sum(self.compact_revision)

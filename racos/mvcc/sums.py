@@ -34,6 +34,7 @@ from racos.mvcc.encoding import (
     key_of_past,
     split_past_key,
 )
+from racos.mvcc.pace import Pieces, at_once
 from racos.mvcc.shelf import KEYS_END, Shelf, Snapshot
 
 __all__ = [
@@ -143,13 +144,14 @@ class Reading:
         self._said: bytes | None = None
         self._counters = b""
 
-    def step(self, snapshot: Snapshot, entries_max: int) -> bool:
+    def step(self, snapshot: Snapshot, entries_max: int, pieces: Pieces = at_once) -> bool:
         """Take in some more entries; whether those were all."""
-        if self._after is None:
-            return True
-        found = list(islice(snapshot.scan(self._after, KEYS_END), entries_max))
-        self.add(found)
-        self._after = found[-1][0] + b"\x00" if len(found) == entries_max else None
+        for count in pieces(entries_max):
+            if self._after is None:
+                break
+            found = list(islice(snapshot.scan(self._after, KEYS_END), count))
+            self.add(found)
+            self._after = found[-1][0] + b"\x00" if len(found) == count else None
         return self._after is None
 
     def add(self, entries: Iterable[tuple[bytes, bytes]]) -> None:

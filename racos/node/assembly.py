@@ -73,7 +73,15 @@ def assemble(
     link = TaggedLink(world.link, generation) if generation else world.link
     outbound = Outbound(quorum.total, link, quorum.data)
     common = Common(
-        me, quorum, codec, world.log, shelf, outbound.tell, world.report, options.reader
+        me,
+        quorum,
+        codec,
+        world.log,
+        shelf,
+        outbound.tell,
+        world.report,
+        options.reader,
+        world.clock,
     )
     # What the log keeps, and the large values in it.
     keeper = make_keeper(common, options, settings, world.stage, calls.logged)

@@ -10,6 +10,7 @@ from racos.erasure.codec import Codec
 from racos.mvcc.shelf import Shelf
 from racos.node.disk.reader import AtOnce, Reader
 from racos.node.peers.wire import NodeMessage
+from racos.node.slices import stopped
 from racos.storage.log import Log
 
 KEY_BYTES = 400  # of a key in a report: those of Kubernetes fit
@@ -24,6 +25,7 @@ class Common(NamedTuple):
     tell: Callable[[int, NodeMessage], None]  # a message to a peer, if it is connected
     report: Callable[[str], None]  # a line for the operator
     reader: Reader = AtOnce()
+    clock: Callable[[], float] = stopped
 
 
 def shown_key(key: bytes) -> str:

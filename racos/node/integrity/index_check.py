@@ -7,13 +7,18 @@ else may have had the files; later ones take about a hundredth of a core.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 from racos.mvcc.shelf import Shelf, Snapshot
 from racos.mvcc.sums import Reading
+from racos.node.slices import Slices, stopped
 
 FIRST_ENTRIES = 1024  # per tick, in the first pass
 LATER_ENTRIES = 64  # for each `LATER_SECONDS` since the last tick, and at least
 LATER_SECONDS = 0.02
 _LATER_ENTRIES_MAX = 6 * LATER_ENTRIES  # a busy node comes here five times less often
+_FIRST_SHARE, _LATER_SHARE = 0.25, 0.1  # of the time at most, where entries come from the disk
 PAUSE = 20.0  # times as long as a pass took is the pause behind it, at least
 
 
@@ -27,11 +32,15 @@ class Rereading:
         "_read_at",
         "_reading",
         "_shelf",
+        "_slices",
         "_snapshot",
         "passes",
     )
 
-    def __init__(self, shelf: Shelf, every: float, now: float) -> None:
+    def __init__(
+        self, shelf: Shelf, every: float, now: float, clock: Callable[[], float] = stopped
+    ) -> None:
+        self._slices = Slices(clock)
         self._shelf = shelf
         self._every = every
         self._due_at: float | None = now  # None: never again
@@ -61,7 +70,8 @@ class Rereading:
         owed = round((now - self._read_at) / LATER_SECONDS * LATER_ENTRIES)
         later = min(max(owed, LATER_ENTRIES), _LATER_ENTRIES_MAX)
         self._read_at = now
-        if not self._reading.step(self._snapshot, later if self.passes else FIRST_ENTRIES):
+        count, share = (later, _LATER_SHARE) if self.passes else (FIRST_ENTRIES, _FIRST_SHARE)
+        if not self._reading.step(self._snapshot, count, partial(self._slices.pieces, share=share)):
             return True
         self.close()
         self.passes += 1

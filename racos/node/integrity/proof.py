@@ -60,7 +60,7 @@ class Proof:
         self._was_proven = shelf.get(PROVEN) is not None
         is_news = not self._was_proven and applier.position > 0
         self.comparison = Comparison(common, applier.notes, upto, comparing, is_news)
-        self.rereading = Rereading(shelf, comparing.every, now)
+        self.rereading = Rereading(shelf, comparing.every, now, common.clock)
         self.proven = self.comparison.proven  # read for every request
 
     def is_readable(self, now: float) -> bool:

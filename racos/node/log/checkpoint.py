@@ -9,6 +9,7 @@ as the index has, and the replay goes on from there.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from struct import Struct
 from typing import Final, NamedTuple, Protocol
 
@@ -17,6 +18,7 @@ from racos.mvcc.pace import Pace
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.store import Store
 from racos.node.common import Common
+from racos.node.slices import Slices
 from racos.storage.log import Damaged, LogError
 
 APPLIED: Final = b"a"  # key of the applied position
@@ -27,6 +29,9 @@ COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside many
 # Where nobody writes, as when the quota is used up: `etcdctl compact --physical` waits only 5 s.
 _QUIET_COMPACT_VERSIONS = 1200
 _QUIET_TICKS = 10
+_COMPACT_SHARE = (
+    0.25  # of the time at most beside writes, unless it takes more to keep up with them
+)
 LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
@@ -112,6 +117,7 @@ class Checkpoint:
         "_log",
         "_pace",
         "_shelf",
+        "_slices",
         "_store",
         "found",
         "noted",
@@ -130,6 +136,7 @@ class Checkpoint:
         self._shelf = common.shelf
         self._store = store
         self._pace = Pace(store.usage)  # of compactions
+        self._slices = Slices(common.clock)  # likewise
         self._log = common.log
         self._keeper = keeper
         self._flushed_at = now
@@ -180,9 +187,7 @@ class Checkpoint:
         ShelfError if the disk fails."""
         shelf, store = self._shelf, self._store
         store.load_some(LOAD_KEYS)
-        is_quiet = self._pace.quiet_steps >= _QUIET_TICKS
-        least = _QUIET_COMPACT_VERSIONS if is_quiet else COMPACT_VERSIONS
-        if is_closed and not store.compact_some(self._pace.step(least)):
+        if is_closed and not self._compact_some():
             self._keeper.dropped()
             store.commit(self._log.last_sequence)
         shelf.durable(self._log.durable_sequence)
@@ -197,3 +202,12 @@ class Checkpoint:
             self._flushed_at = now
             self._flushed_log = written
             shelf.flush()
+
+    def _compact_some(self) -> bool:
+        """As `Store.compact_some`."""
+        least, share = COMPACT_VERSIONS, _COMPACT_SHARE
+        if self._pace.quiet_steps >= _QUIET_TICKS:
+            least, share = _QUIET_COMPACT_VERSIONS, 1.0
+        owed = self._pace.step(0)
+        pieces = partial(self._slices.pieces, share=share, owed=owed)
+        return self._store.compact_some(max(least, owed), pieces)
