@@ -66,22 +66,15 @@ class Parts(NamedTuple):
 def assemble(
     settings: Settings, codec: Codec, world: World, options: Options, calls: Calls
 ) -> Parts:
-    me, quorum, shelf, now = settings.lane, settings.quorum, world.shelf, world.clock()
+    me, quorum, shelf, clock = settings.lane, settings.quorum, world.shelf, world.clock
+    now = clock()
     kit = KITS[options.engine]
     generation = read_kept(shelf, quorum).generations.newest.number
     generation = NOWHERE if options.is_new else generation
     link = TaggedLink(world.link, generation) if generation else world.link
     outbound = Outbound(quorum.total, link, quorum.data)
     common = Common(
-        me,
-        quorum,
-        codec,
-        world.log,
-        shelf,
-        outbound.tell,
-        world.report,
-        options.reader,
-        world.clock,
+        me, quorum, codec, world.log, shelf, outbound.tell, world.report, options.reader, clock
     )
     # What the log keeps, and the large values in it.
     keeper = make_keeper(common, options, settings, world.stage, calls.logged)

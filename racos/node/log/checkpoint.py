@@ -29,9 +29,7 @@ COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside many
 # Where nobody writes, as when the quota is used up: `etcdctl compact --physical` waits only 5 s.
 _QUIET_COMPACT_VERSIONS = 1200
 _QUIET_TICKS = 10
-_COMPACT_SHARE = (
-    0.25  # of the time at most beside writes, unless it takes more to keep up with them
-)
+_COMPACT_SHARE = 0.25  # of the time beside writes, unless it takes more to keep up with them
 LOAD_KEYS = 2000  # in one tick, after a start
 
 _APPLIED = Struct("<QQ")  # position, log sequence
