@@ -16,7 +16,7 @@ from rocksdict import BottommostLevelCompaction, CompactOptions, Options, Rdict
 FILE_BYTES = 8 << 20  # a sync of the log waits for that of a whole file, and for its removal
 _WRITE_OUT_BYTES: Final = 256 << 10  # go to the disk at a time, so that little is left for the sync
 
-# Flushed files that are merged with the older ones at once. Twice as many halve the work, but each
+# Flushed files that are merged with the older ones at once. More of them mean less work, but each
 # list has to look into all of them: that pays only while much is written.
 FLUSHES: Final = 4
 BUSY_FLUSHES: Final = 8

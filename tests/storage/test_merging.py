@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from racos.errors import ShelfError
 from racos.storage import descriptors, merging
 from racos.storage.index import LARGE_VALUE_BYTES
 from tests.node.test_transfer_faults import Failing
@@ -186,3 +187,16 @@ def test_files_are_small_where_all_can_stay_open(tmp_path, monkeypatch, limit, a
 def test_clients_leave_descriptors_for_the_small_files_of_a_large_index(monkeypatch):
     allow_descriptors(monkeypatch, 16_384)
     assert 16_384 - descriptors.for_clients() > (16 << 30) // merging.FILE_BYTES
+
+
+def test_a_damaged_value_gets_no_new_checksum_by_a_defragmentation(tmp_path):
+    index = open_index(tmp_path / "index")
+    flush(index, keys(range(100)))
+    (path,) = index.directory.glob("*.blob")
+    data = bytearray(path.read_bytes())
+    data[data.index(VALUE, len(data) // 2)] ^= 1
+    path.write_bytes(data)
+    defragment(index)
+    with pytest.raises(ShelfError, match="index is damaged"):
+        contents(index)
+    index.discard()
