@@ -24,6 +24,7 @@ BUSY_FLUSH_BYTES = 12 << 20
 BUSY_SECONDS = 20.0  # after such a flush; the last flush of a load comes later than that
 
 SMALL_FILES_MAX = 64  # each flush may leave a value file, and only rewriting joins them
+_DEAD: Final = "live-blob-file-garbage-size"  # bytes in value files, as far as merges have found
 
 
 def set_up(options: Options, *, may_open_many: bool) -> None:
@@ -58,13 +59,16 @@ class Merging:
                 self._lock.release()
 
     def merge_all(self, db: Rdict) -> None:
-        """Rewrite everything; also files that have nothing dead themselves, as they may name the
-        last values of a value file."""
+        """Leave nothing dead. Files that were merged already are rewritten only for the sake of
+        value files, whose last values they may name."""
         options = CompactOptions()
         options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
         with self._lock:
             self._set(db, FLUSHES, 1.0)
-            db.compact_range(None, None, options)
+            if not _figure(db, _DEAD):
+                db.compact_range(None, None)  # which may find some
+            if _figure(db, _DEAD):
+                db.compact_range(None, None, options)
             self._set(db, FLUSHES, 0.0)
 
     def _set(self, db: Rdict, flushes: int, share: float) -> None:
@@ -80,12 +84,13 @@ class Merging:
             self._rules = flushes, share
 
 
+def _figure(db: Rdict, name: str) -> int:
+    return db.property_int_value(f"rocksdb.{name}") or 0
+
+
 def _due_share(db: Rdict) -> float:
     """Of the value files, from the oldest on, that are worth rewriting."""
-    files, size, dead = (
-        db.property_int_value(f"rocksdb.{name}") or 0
-        for name in ("num-blob-files", "live-blob-file-size", "live-blob-file-garbage-size")
-    )
+    files, size, dead = (_figure(db, of) for of in ("num-blob-files", "live-blob-file-size", _DEAD))
     if dead > size / 2:  # the oldest may be such that merges seldom come to
         return 0.5
     are_many = files > SMALL_FILES_MAX + 2 * size // FILE_BYTES

@@ -200,3 +200,13 @@ def test_a_damaged_value_gets_no_new_checksum_by_a_defragmentation(tmp_path):
     with pytest.raises(ShelfError, match="index is damaged"):
         contents(index)
     index.discard()
+
+
+def test_a_second_defragmentation_rewrites_nothing(index):
+    """A member whose disk is short asks for one every few seconds."""
+    flush(index, keys(range(500)))
+    flush(index, keys(range(0, 500, 2), None))
+    defragment(index)
+    before = files(index, "sst") | files(index, "blob")
+    defragment(index)
+    assert files(index, "sst") | files(index, "blob") == before
