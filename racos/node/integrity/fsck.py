@@ -183,7 +183,7 @@ class _Check:
     def _bad_fragments(
         self,
         descriptor: bytes,
-        found: dict[int, tuple[Place, ...]],
+        found: dict[int, entries.Places],
         read: Callable[[Place], bytes],
     ) -> Iterator[tuple[int, Place, str]]:
         """Fragments that do not match the digests in the descriptor: index, place, how."""

@@ -36,7 +36,7 @@ STEP_BYTES = 256 << 10
 REPAIR_SECONDS = 3.0  # that a pass waits for a segment's descriptors; the next one tries again
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 
-_Places: TypeAlias = dict[int, tuple[Place, ...]]  # of fragments, by index: one for each value
+_Places: TypeAlias = dict[int, entries.Places]  # of fragments, by index
 
 
 class Scrubbing(NamedTuple):
@@ -263,17 +263,23 @@ class Scrubber:
             self._name(scan, 0, f"slot={position}: its descriptor makes no sense: {error}")
             return
         for index, places in found.items():
+            if not self._is_needed(position, index, places):
+                continue
             for place, value in zip(places, values, strict=False):
                 yield place.length
                 problem = yield from self._problem(scan, place, value.fragment_digests[index])
-                entry = self._catalog.known(position)
-                if entry is None or entry.fragments.get(index) != places:
-                    break  # dead, moved or dropped meanwhile
-                if problem is not None:
+                if problem is None:
+                    continue
+                if self._is_needed(position, index, places):  # turns have passed
                     self._dropped += self._catalog.held(position) >> index & 1  # once
                     self._tell(scan, place.offset, f"slot={position} fragment={index}: {problem}")
                     self._catalog.drop_fragment(position, index, value.index)
-                    break
+                break
+
+    def _is_needed(self, position: int, index: int, places: entries.Places) -> bool:
+        """Whether that fragment is neither dead, nor pruned, nor moved away from there."""
+        entry = self._catalog.known(position)
+        return entry is not None and entry.fragments.get(index) == places
 
     def _problem(
         self, scan: Scan, place: Place, expected: bytes

@@ -11,7 +11,7 @@ it before; see `Catalog.free`.
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Sequence
 from itertools import islice
 from typing import NamedTuple
@@ -23,7 +23,7 @@ from racos.mvcc.shelf import Shelf
 from racos.node.growth.kept import read_kept
 from racos.node.log import entries
 from racos.node.log.dropped import Dropped
-from racos.node.log.entries import Entry
+from racos.node.log.entries import Entry, Places
 from racos.node.log.history import Past
 from racos.node.log.records import LogReader, NotNow, Unreadable
 from racos.storage.log import Log, Place
@@ -88,7 +88,7 @@ class Catalog:
         self._open: dict[int, Entry] = {}  # not applied yet, or not known to be
         # Decided, but not applied by the index's last step: (place in the order, position).
         self._decided: deque[tuple[int, int]] = deque()
-        self._dying: dict[int, _Dying] = {}  # in the order in which they die
+        self._dying: OrderedDict[int, _Dying] = OrderedDict()  # in the order in which they die
         self._dropped = Dropped()
         self._cursor: bytes | None = entries.PREFIX  # entries from here on are not counted yet
         # Descriptors read back at start, of batches that the index calls applied.
@@ -131,9 +131,7 @@ class Catalog:
         entry.fragments.update(fragments)
         return position
 
-    def _add_settled(
-        self, position: int, descriptor: Place, fragments: dict[int, tuple[Place, ...]]
-    ) -> None:
+    def _add_settled(self, position: int, descriptor: Place, fragments: dict[int, Places]) -> None:
         """More of a batch that is applied: healed, late or rewritten. Nobody needs a dead one's."""
         entry = self._settled(position)
         if entry is not None:
@@ -175,14 +173,18 @@ class Catalog:
 
     def refer(self, position: int, change: int, cause: int) -> None:
         """That many versions more, or fewer, refer to a batch, by what was applied at `cause`."""
-        entry = self._settled(position)
-        if entry is None or not change:
+        key = entries.key_of(position)
+        data = self._shelf.get(key)
+        if data is None or not change:
             return
-        entry.references += change
-        assert entry.references >= 0, f"slot {position} is referred to {entry.references} times"
-        if entry.references:
-            self._write(position, entry)
+        references = entries.references_of(data) + change
+        assert references >= 0, f"slot {position} is referred to {references} times"
+        data = entries.with_references(data, references)
+        if references:
+            self._shelf.put(key, data)
+            self.dirty = True
         else:
+            entry = entries.decode(data)
             self._count(position, entry, -1)
             self._die(position, entry, cause)
 
@@ -197,7 +199,7 @@ class Catalog:
         self._shelf.delete(entries.key_of(position))
         self.dirty = True
         self._dying[position] = _Dying(entry, self.now + self._grace_seconds, cause)
-        for place in entry.places():
+        for place in entry.spans():
             self.serving[place.segment] += 1
         self.dead.append(position)
 
@@ -205,12 +207,13 @@ class Catalog:
         """Forget dead batches after their time, if what killed them lies below `passed`: every
         replica that is behind it will take the state and not apply what needed the value.
         """
-        for position, dying in list(self._dying.items()):
+        while self._dying:
+            position, dying = next(iter(self._dying.items()))
             if dying.until > self.now or dying.killed_by >= passed:
                 return
             del self._dying[position]
             self._dropped.batches.pop(position, None)
-            for place in dying.entry.places():
+            for place in dying.entry.spans():
                 self.serving[place.segment] -= 1
 
     # -- reading -----------------------------------------------------------------------------------
@@ -260,6 +263,18 @@ class Catalog:
             index: places[value_index]
             for index, places in entry.fragments.items()
             if want >> index & 1 and value_index < len(places)
+        }
+
+    def places_of_run(self, position: int, run: range, want: int) -> dict[int, Place]:
+        """Likewise of values that follow each other. A fragment with known damage is left out."""
+        entry = self._entry(position)
+        if entry is None:
+            return {}
+        want &= ~self._dropped.mask(position)
+        return {
+            index: places.of_run(run)
+            for index, places in entry.fragments.items()
+            if want >> index & 1 and run.stop <= len(places)
         }
 
     def descriptor_place(self, position: int) -> Place | None:
@@ -378,9 +393,9 @@ class Catalog:
             self._count(position, entry, 1)
             self._write(position, entry)
         elif position in self._dying:
-            for place in [place for places in found for place in places]:
-                self.serving[place.segment] -= 1
-        return sum(place.length for places in found for place in places)
+            for places in found:
+                self.serving[places.span.segment] -= 1
+        return sum(places.span.length for places in found)
 
     def raise_floor(self, position: int) -> None:
         """Forget history below; batches there that became null are forgotten, too."""
@@ -456,7 +471,7 @@ class Catalog:
                 self._cursor = key
                 return found
             entry = entries.decode(data)
-            for place in entry.places():
+            for place in entry.spans():
                 self.live[place.segment] += place.length
                 self.live_bytes += place.length
             found.append((entries.position_of(key), entry.held))
@@ -487,6 +502,6 @@ class Catalog:
         """Keep `live` right, but for what `load` has still to count."""
         if self._cursor is not None and entries.key_of(position) >= self._cursor:
             return
-        for segment, size in entry.bytes_by_segment():
+        for segment, _, size in entry.spans():
             self.live[segment] += sign * size
             self.live_bytes += sign * size

@@ -271,7 +271,7 @@ class Cleaner:
         assert isinstance(decoded, PayRecord)
         position = self._catalog.position(decoded)
         entry = self._catalog.settled(position) if position < _POSITIONS else None
-        if entry is None:
+        if entry is None or stored.blob_places[0].offset < stored.body:  # a length is damaged
             return
         found = entries.joined(decoded.held, stored.blob_places, values) if values else {}
         sound = self._catalog.held(position)  # a dropped one is checked by its digest, at the end

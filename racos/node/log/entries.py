@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
-from itertools import chain, groupby, starmap
+from itertools import chain, islice, starmap
 from operator import attrgetter
 
 from racos.core.quorum import bits
@@ -20,10 +20,53 @@ PREFIX = b"f"
 END = b"g"  # above every key
 
 _HEAD = struct.Struct("<IHH")
+_REFERENCES = struct.Struct("<I")
 _PLACE = struct.Struct("<QQI")
 _POSITION = struct.Struct(">Q")
 _length = attrgetter("length")
-_segment = attrgetter("segment")
+_span = attrgetter("span")
+_new = tuple.__new__  # makes a named tuple without a call of Python
+
+
+class Places:
+    """Where one fragment of each value of a batch is; `span` covers them all.
+
+    They follow each other in one record. A batch may have hundreds of values, and most who look at
+    its entry want none of their places, so these stay packed.
+    """
+
+    __slots__ = ("packed", "span")
+
+    def __init__(self, packed: bytes) -> None:
+        self.packed = packed
+        self.span = _covering(packed)
+
+    def __len__(self) -> int:
+        return len(self.packed) // _PLACE.size
+
+    def __getitem__(self, value_index: int) -> Place:
+        return _new(Place, _PLACE.unpack_from(self.packed, value_index * _PLACE.size))
+
+    def __iter__(self) -> Iterator[Place]:
+        return map(Place._make, _PLACE.iter_unpack(self.packed))
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Places) and self.packed == other.packed
+
+    def __hash__(self) -> int:
+        return hash(self.packed)
+
+    def of_run(self, run: range) -> Place:
+        """The place that covers those of these values."""
+        return _covering(self.packed[run.start * _PLACE.size : run.stop * _PLACE.size])
+
+
+def _covering(packed: bytes) -> Place:
+    if not packed:
+        return Place(0, 0, 0)
+    segment, begin, _ = _PLACE.unpack_from(packed)
+    _, last, length = _PLACE.unpack_from(packed, -_PLACE.size)
+    return _new(Place, (segment, begin, last + length - begin))
 
 
 class Entry:
@@ -35,7 +78,7 @@ class Entry:
         self.descriptor = descriptor
         self.coded = coded
         self.references = references  # kept versions of keys whose values are of this batch
-        self.fragments: dict[int, tuple[Place, ...]] = {}
+        self.fragments: dict[int, Places] = {}
 
     @property
     def held(self) -> int:
@@ -46,14 +89,13 @@ class Entry:
         """Everything the log has of it."""
         return chain((self.descriptor,), *self.fragments.values())
 
+    def spans(self) -> list[Place]:
+        """The same, with one place for each fragment."""
+        return [self.descriptor, *map(_span, self.fragments.values())]
+
     @property
     def size_bytes(self) -> int:
-        return sum(map(_length, self.places()))
-
-    def bytes_by_segment(self) -> Iterator[tuple[int, int]]:
-        """A segment may be named more than once."""
-        for segment, places in groupby(self.places(), _segment):
-            yield segment, sum(map(_length, places))
+        return sum(map(_length, self.spans()))
 
 
 def key_of(position: int) -> bytes:
@@ -66,20 +108,32 @@ def position_of(key: bytes) -> int:
 
 
 def encode(entry: Entry) -> bytes:
-    values = max([len(places) for places in entry.fragments.values()], default=0)
-    parts = [_HEAD.pack(entry.references, entry.held, values), _PLACE.pack(*entry.descriptor)]
-    for _, places in sorted(entry.fragments.items()):
-        parts += starmap(_PLACE.pack, places)
-    return b"".join(parts)
+    packed = [places.packed for _, places in sorted(entry.fragments.items())]
+    values = max(map(len, packed), default=0) // _PLACE.size
+    head = _HEAD.pack(entry.references, entry.held, values)
+    return b"".join((head, _PLACE.pack(*entry.descriptor), *packed))
 
 
 def decode(data: bytes) -> Entry:
     references, held, values = _HEAD.unpack_from(data)
-    places = [Place(*fields) for fields in _PLACE.iter_unpack(data[_HEAD.size :])]
-    entry = Entry(places[0], references=references)
-    for step, index in enumerate(bits(held)):
-        entry.fragments[index] = tuple(places[1 + step * values : 1 + (step + 1) * values])
+    if (len(data) - _HEAD.size) % _PLACE.size:
+        raise struct.error("it ends within a place")
+    entry = Entry(_new(Place, _PLACE.unpack_from(data, _HEAD.size)), references=references)
+    at, size = _HEAD.size + _PLACE.size, values * _PLACE.size
+    for index in bits(held):
+        entry.fragments[index] = Places(data[at : at + size])
+        at += size
     return entry
+
+
+def references_of(data: bytes) -> int:
+    """Of an encoded entry."""
+    references: int = _REFERENCES.unpack_from(data)[0]
+    return references
+
+
+def with_references(data: bytes, references: int) -> bytes:
+    return _REFERENCES.pack(references) + data[_REFERENCES.size :]
 
 
 def places_of_value(data: bytes, value_index: int, want: int) -> dict[int, Place]:
@@ -96,10 +150,11 @@ def places_of_value(data: bytes, value_index: int, want: int) -> dict[int, Place
     }
 
 
-def joined(record_held: int, blobs: Iterable[Place], values: int) -> dict[int, tuple[Place, ...]]:
+def joined(record_held: int, blobs: Iterable[Place], values: int) -> dict[int, Places]:
     """The fragments of a record, whose blobs are the descriptor and then `values` per fragment."""
-    rest = list(blobs)[1:]
+    rest = b"".join(starmap(_PLACE.pack, islice(blobs, 1, None)))
+    size = values * _PLACE.size
     return {
-        index: tuple(rest[step * values : (step + 1) * values])
+        index: Places(rest[step * size : (step + 1) * size])
         for step, index in enumerate(bits(record_held))
     }

@@ -20,7 +20,7 @@ from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.writer import LogWriter
 from racos.node.requests.batch_codec import coded_values
 from racos.storage.disk import is_shortage
-from racos.storage.log import Place, Scan
+from racos.storage.log import Scan
 
 _ENTRY_BYTES = 200  # what looking at an entry of the index costs, as bytes of an allowance
 
@@ -47,7 +47,7 @@ class Salvage:
             named, key = self._catalog.named(key)
             yield _ENTRY_BYTES * len(named)
             for position, entry in named:
-                if any(place.segment == scan.number for place in entry.places()):
+                if any(place.segment == scan.number for place in entry.spans()):
                     yield from self._batch(scan, position, entry)
 
     def _batch(self, scan: Scan, position: int, entry: entries.Entry) -> Iterator[int]:
@@ -79,7 +79,7 @@ class Salvage:
         scan: Scan,
         position: int,
         index: int,
-        places: tuple[Place, ...],
+        places: entries.Places,
         values: Sequence[CodedValue],
     ) -> Generator[int, None, list[bytes]]:
         """Of one fragment, value by value, up to the first that is damaged or cannot be read."""
