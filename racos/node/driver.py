@@ -329,7 +329,8 @@ class Driver:
     def _heal(self, now: float) -> None:
         """Fetch values for the fragments that are missing here, if there is room for them."""
         if not self.keeper.is_cramped and self.log.queued_bytes < HEALING_QUEUE_BYTES_MAX:
-            self.healer.fill(self.replica.peers.absent(now))
+            with self._outbound.bundling():
+                self.healer.fill(self.replica.peers.absent(now))
 
     def _propose(self, now: float) -> None:
         limits = self.batcher.limits
@@ -649,6 +650,7 @@ class Driver:
 
     def on_down(self, peer: int) -> None:
         self._outbound.reads_short(peer, False)  # a guest, too, may come back as another version
+        self.values.runs.serves(peer, False)
         if not self.guests.down(peer):
             self.part(peer)
 
@@ -781,6 +783,7 @@ class Driver:
             self._outbound.listens(sender, message.listens)
             self._outbound.gathers(sender, message.gathers)
             self._outbound.reads_short(sender, message.short_kinds >= shorthand.KINDS)
+            self.values.runs.serves(sender, message.runs)
             self.proof.comparison.knows(sender, message.compares)
         elif isinstance(message, wire.Sample):
             self.proof.comparison.on_message(sender, message, self._clock())

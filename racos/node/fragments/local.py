@@ -14,6 +14,7 @@ from racos.erasure.verify import FRAGMENT_DIGEST_BYTES, BadFragment, check_fragm
 from racos.node.disk.reader import Reader
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.pb import batch_pb2 as pb
+from racos.storage.log import Place
 
 Found = dict[int, Buffer]  # by fragment index; not verified
 
@@ -27,9 +28,17 @@ class LocalFragments:
         self._catalog = catalog
         self._reader = reader
 
-    def get(self, position: int, value_index: int, want: int, done: Callable[[Found], None]) -> int:
+    def get(
+        self,
+        position: int,
+        value_index: int,
+        want: int,
+        done: Callable[[Found], None],
+        *,
+        to_check: bool = False,
+    ) -> int:
         """Call `done` with the wanted fragments of one coded value, at once or later; returns the
-        bit set of those that it waits for.
+        bit set of those that it waits for. `to_check`: the batch's descriptor is wanted next.
 
         One that cannot be read counts as damaged: it is dropped, and healed like any other.
         """
@@ -45,7 +54,8 @@ class LocalFragments:
         if not cold:
             done(found)
             return 0
-        return self._fetch(position, value_index, found, cold, done)
+        warm = self._catalog.descriptor_place(position) if to_check else None
+        return self._fetch(position, value_index, found, cold, warm, done)
 
     def _fetch(
         self,
@@ -53,9 +63,9 @@ class LocalFragments:
         value_index: int,
         found: Found,
         cold: dict[int, Callable[[], bytes | None]],
+        warm: Place | None,
         done: Callable[[Found], None],
     ) -> int:
-        warm = self._catalog.descriptor_place(position)  # wanted next, to check them
         also = [self._catalog.reading.later(warm)] if warm is not None else []
         fetched: dict[int, bytes | None] = {}
         coming = sum([1 << index for index in cold])
@@ -77,6 +87,22 @@ class LocalFragments:
 
         self._reader.start(work, finish)
         return coming
+
+    def read(self, places: dict[int, Place], done: Callable[[Found], None]) -> None:
+        """Call `done` with what is at these places, at once or later. What cannot be read is left
+        out, and not dropped: that is for `get`, which knows the value."""
+        reading = self._catalog.reading
+        read = {index: reading.now(place) for index, place in places.items()}
+        cold = {index: reading.later(places[index]) for index in places if read[index] is None}
+
+        def finish() -> None:
+            # Of a record that is not written yet, the log gives one blob only.
+            done({i: data for i, data in read.items() if data and len(data) == places[i].length})
+
+        if cold:
+            self._reader.start(lambda: read.update({i: cold[i]() for i in cold}), finish)
+        else:
+            finish()
 
 
 def sound(

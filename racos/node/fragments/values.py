@@ -21,8 +21,10 @@ from racos.node.common import Common
 from racos.node.fragments.cache import ValueCache as ValueCache  # programs import it from here
 from racos.node.fragments.demand import Demand
 from racos.node.fragments.local import Found, LocalFragments, sound
+from racos.node.fragments.runs import Receiver, Runs
 from racos.node.growth.codes import Codes
 from racos.node.log.catalog import Catalog
+from racos.node.peers.fragment_messages import RUNS_FROM
 from racos.node.peers.wire import FragmentReply, FragmentRequest
 
 Done = Callable[[bytes | Exception], None]
@@ -121,6 +123,7 @@ class Values:
         "guests",
         "me",
         "now",
+        "runs",
         "timing",
     )
 
@@ -139,6 +142,7 @@ class Values:
         self.now = 0.0
         self._quorum = common.quorum
         self._codes = Codes(catalog.generations, common.codec)
+        self.runs = Runs(common, catalog, self._local, self._codes)
         self.guests = 0  # bit set of peers behind the lanes: they may have what is of earlier ones
         self._catalog = catalog
         self._send = common.tell
@@ -243,6 +247,9 @@ class Values:
 
     def serve(self, peer: int, request: FragmentRequest) -> None:
         """Answer another replica: what is here of what it wants, at most k fragments."""
+        if request.value_index >= RUNS_FROM:
+            self.runs.serve(peer, request)
+            return
         whole = self.cache.get(request.whole) if request.whole else None
         if whole is not None:
             codec = self._codes.of(self._catalog.slot(request.position)[0])
@@ -250,10 +257,12 @@ class Values:
             cut = {index: codec.data_fragment(whole, index) for index in bits(data)}
             self._send(peer, FragmentReply(request.number, cut))
             return
-        if not request.unchecked:
-            self.cache.forget_fragments(request.position)
         done = partial(self._serve, peer, request)
-        self._own(request.position, request.value_index, request.want, done)
+        if request.unchecked:
+            self._own(request.position, request.value_index, request.want, done)
+            return
+        self.cache.forget_fragments(request.position)
+        self._local.get(request.position, request.value_index, request.want, done, to_check=True)
 
     def _serve(self, peer: int, request: FragmentRequest, found: Found) -> None:
         position, index = request.position, request.value_index
@@ -268,6 +277,7 @@ class Values:
         self._heard_at[peer] = self.now
         fetch = self._fetches.get(reply.number)
         if fetch is None:
+            self.runs.reply(peer, reply)
             return
         self._take(fetch, reply.fragments, peer)
         fetch.answering &= ~(1 << peer)
@@ -427,11 +437,13 @@ class Values:
     @property
     def active(self) -> bool:
         """Whether anybody waits for fragments."""
-        return bool(self._fetches)
+        return bool(self._fetches) or self.runs.active
 
     def tick(self, now: float) -> None:
         """Hedge slow answers, repeat lost questions, give up at the deadline."""
         self.now = now
+        if self.runs.active:
+            self.runs.give_up(self._is_late)
         narrow = _since(self._part_at, now - self.timing.pause) if self._fetches else 0
         for fetch in list(self._fetches.values()):
             # Where nobody waits, to begin anew would only put it at the end of the queue.
@@ -446,6 +458,14 @@ class Values:
             elif now - fetch.begun >= self.timing.hedge and self._unasked(fetch):
                 self._ask(fetch, self._unasked(fetch))
 
+    def _is_late(self, begun: float, answering: int) -> bool:
+        """Whether the answers of these peers are not to be expected any more."""
+        now, timing = self.now, self.timing
+        coming = _since(self._part_at, now - timing.pause) if now - begun < timing.narrow else 0
+        if now - begun < timing.queued:
+            coming |= _since(self._heard_at, now - timing.again)
+        return now - begun >= timing.again and not answering & coming
+
     def inherit(self, old: Values) -> None:
         """Load what somebody waits for there: the members changed."""
         self.cache, self.now = old.cache, old.now
@@ -459,6 +479,7 @@ class Values:
 
     def stop(self, error: Exception) -> None:
         """Answer everyone who waits; no tick will."""
+        self.runs.stop(error)
         for fetch in list(self._fetches.values()):
             self._end(fetch, error)
 
@@ -514,11 +535,20 @@ class Values:
             if len(found) == len(wanted):
                 done(found)
 
+        def singly(some: Iterable[CodedValue]) -> None:
+            for value in some:
+                told = partial(one, value)
+                self.load(value, told, absent, background=background, is_admitted=is_admitted)
+
         if not wanted:
             done(found)
-        for value in wanted:
-            told = partial(one, value)
-            self.load(value, told, absent, background=background, is_admitted=is_admitted)
+        elif background and is_admitted and len(wanted) > 1:
+            cached = {value: None for value in wanted if self.cache.get(value.digest) is not None}
+            singly(cached)
+            rest = [value for value in wanted if value not in cached]
+            self.runs.load(rest, Receiver(one, singly), absent, self.now)
+        else:
+            singly(wanted)
 
 
 def _since(times: Mapping[int, float], since: float) -> int:

@@ -80,6 +80,7 @@ class Hello(NamedTuple):
     trip_micros: int = 0
     pause_micros: int = 0
     vetoes: bool = True  # it knows that a member whose lane is off may lose its veto
+    runs: bool = True  # it may be asked for the fragments of several values at once
 
 
 class Behind(NamedTuple):
@@ -305,7 +306,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.life = hello.life
     frame.hello.pairs, frame.hello.vetoes = hello.pairs, hello.vetoes
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
-    frame.hello.pause_micros = hello.pause_micros
+    frame.hello.pause_micros, frame.hello.runs = hello.pause_micros, hello.runs
     frame.hello.SetInParent()
 
 
@@ -582,7 +583,8 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
-    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, hello.vetoes)]
+    later = hello.vetoes, hello.runs
+    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later)]
 
 
 def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:
