@@ -430,6 +430,8 @@ class Replica:
 
     def _retry_early(self) -> None:
         """Batches that came before their round was within the window."""
+        if not self.window.within(min(self._early) // self.quorum.total):
+            return  # who catches up comes here for every slot
         for position, (sender, pay) in list(self._early.items()):
             if self.window.within(pay.round):
                 del self._early[position]
