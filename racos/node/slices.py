@@ -1,8 +1,9 @@
-"""How much of its time a node gives to work that goes through the whole index.
+"""How much of its time a node gives to work that goes through the whole index, or log.
 
 An entry takes microseconds if the kernel has it in memory, and up to a millisecond if it comes from
 the disk, as after a reboot or under a memory limit. The loop waits for that. With a fixed number of
 entries in each tick, no time would be left for clients, here or on members that wait for this one.
+Bytes are no better a measure: a megabyte of the log may be one record, or thousands.
 """
 
 from __future__ import annotations
@@ -44,4 +45,17 @@ class Slices:
             if done and self._clock() - begun >= share * _PERIOD_SECONDS:
                 break
             yield min(_PIECE, entries - done)
+        self._rest(begun, share)
+
+    def repeat(self, step: Callable[[], bool], *, share: float) -> None:
+        """Call `step` until it says that there was nothing to do, as far as that share of the time
+        allows, maybe not at all."""
+        begun = self._clock()
+        if begun < self._rests_until or not step():
+            return
+        while self._clock() - begun < share * _PERIOD_SECONDS and step():
+            pass
+        self._rest(begun, share)
+
+    def _rest(self, begun: float, share: float) -> None:
         self._rests_until = begun + min((self._clock() - begun) / share, REST_SECONDS_MAX)

@@ -6,9 +6,9 @@ damaged nothing but places is trusted: all that the index names in it is looked 
 damaged fragment is dropped, and the healer makes it good; a damaged descriptor is fetched from
 another member (racos.node.log.descriptors); everything else is named.
 
-Small steps, from the driver's tick: at most `bytes_per_second`, and about a quarter of a megabyte
-between two looks at the allowance, which takes some tenths of a millisecond to check. What is not
-in memory is read off the node's loop; only behind a damaged head the loop waits for the disk.
+Small steps, from the driver's tick: at most `bytes_per_second` and a share of the time, and about a
+quarter of a megabyte between two looks at these, which takes some tenths of a millisecond to check.
+What is not in memory is read off the node's loop; only behind a damaged head the loop waits for it.
 """
 
 from __future__ import annotations
@@ -27,12 +27,14 @@ from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.requests import batch_codec
+from racos.node.slices import Slices
 from racos.storage.disk import is_shortage
 from racos.storage.log import Place, Scan
 from racos.storage.record import SEGMENT_HEADER_BYTES, body_crc
 from racos.storage.scan import Stored
 
 STEP_BYTES = 256 << 10
+SHARE = 0.1  # of the node's time, at most
 REPAIR_SECONDS = 3.0  # that a pass waits for a segment's descriptors; the next one tries again
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 
@@ -74,6 +76,7 @@ class Scrubber:
         "_passes",
         "_read_bytes",
         "_report",
+        "_slices",
         "_work",
         "limits",
     )
@@ -81,6 +84,7 @@ class Scrubber:
     def __init__(self, common: Common, catalog: Catalog, limits: Scrubbing) -> None:
         self.limits = limits
         self._fetching = Fetching(common.reader)
+        self._slices = Slices(common.clock)
         self._log = common.log
         self._catalog = catalog
         self._report = common.report
@@ -102,8 +106,14 @@ class Scrubber:
             self._all_bytes = max(1, self._log.size_bytes)
             self._done_bytes = 0
             self._work = self._pass()
-        while self._work is not None and self._allowance > 0 and not self._fetching.busy:
-            self._step(self._work)
+        if self._work is not None:
+            self._slices.repeat(self._go_on, share=SHARE)
+
+    def _go_on(self) -> bool:
+        if self._work is None or self._allowance <= 0 or self._fetching.busy:
+            return False
+        self._step(self._work)
+        return True
 
     @property
     def active(self) -> bool:

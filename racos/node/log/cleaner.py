@@ -25,10 +25,12 @@ from racos.node.log.catalog import GRACE_SECONDS, Catalog
 from racos.node.log.retention import Retention, write_start
 from racos.node.log.salvage import Salvage
 from racos.node.log.writer import LogWriter
+from racos.node.slices import Slices
 from racos.storage.ahead import NotYet
 from racos.storage.log import Scan
 from racos.storage.scan import Stored
 
+SHARE = 0.25  # of the node's time, at most
 RETRY_SECONDS = 5.0  # until a segment that could not be emptied is tried again; doubles each time
 _RETRY_SECONDS_MAX = 3600.0
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
@@ -85,6 +87,7 @@ class Cleaner:
         "_salvaging",
         "_scan",
         "_shelf",
+        "_slices",
         "_writer",
         "limits",
     )
@@ -99,6 +102,7 @@ class Cleaner:
     ) -> None:
         self._fetching = Fetching(common.reader)
         self.limits = limits
+        self._slices = Slices(common.clock)
         self._log = common.log
         self._shelf = common.shelf
         self._catalog = catalog
@@ -140,11 +144,17 @@ class Cleaner:
             return
         if self._scan is None:
             self._choose()
-        while self._scan is not None and self._allowance > 0 and not self._fetching.busy:
-            if self._salvaging is None:
-                self._step(self._scan)
-            else:
-                self._step_salvage(self._scan, self._salvaging)
+        if self._scan is not None:
+            self._slices.repeat(self._go_on, share=SHARE)
+
+    def _go_on(self) -> bool:
+        if self._scan is None or self._allowance <= 0 or self._fetching.busy:
+            return False
+        if self._salvaging is None:
+            self._step(self._scan)
+        else:
+            self._step_salvage(self._scan, self._salvaging)
+        return True
 
     @property
     def active(self) -> bool:
