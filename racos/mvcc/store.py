@@ -508,6 +508,7 @@ class Store:
         if self._compactor.step(versions_max, pieces):
             self._compacted = self._compactor.revision
             self._compactor = None
+            self._index.coded_pasts.forget()  # or what a defragmentation has read would stay
             self._spared = self._history.spared_sum(self.compact_revision)
         return False
 

@@ -48,6 +48,7 @@ from racos.node.disk.stall import Stall
 from racos.node.engines import KITS, Kit
 from racos.node.fragments.copies import Copies
 from racos.node.fragments.rebuild import rebuild_open
+from racos.node.fragments.repacker import Repacker
 from racos.node.fragments.values import Loaded
 from racos.node.growth import frames
 from racos.node.growth.deputy import Deputy
@@ -172,6 +173,7 @@ class Driver:
         # A peer may speak of states before the first turn, and their deadlines count from now.
         self.keeper.tick(self._clock(), self.applier.position, is_closed=False)
         self.recoder = Recoder(self, options.healing.bytes_per_second, self._clock)
+        self.repacker = Repacker(self, self._clock)
         self.copies = Copies(self, world.can_spare)
         self._members = self.store.members.members
         self.is_removed = self.member_id in self._members.removed
@@ -831,6 +833,8 @@ class Driver:
         self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)
         self.recoder.tick(now)
+        if self.repacker.is_asked:
+            self.repacker.tick(now)
         self.copies.tick()
         live = self.live(now)
         self.proof.tick(now, self.connected)
@@ -841,6 +845,13 @@ class Driver:
             self._sweep(now)
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
+                self._tell_of_space(self._hello)
+
+    def _tell_of_space(self, said: wire.Hello) -> None:
+        """What the others have to know for a defragmentation."""
+        repacks, lacks_room = self.repacker.is_asked, not self.keeper.may_hold
+        if (repacks, lacks_room) != (said.repacks, said.lacks_room):
+            self._greet(said._replace(repacks=repacks, lacks_room=lacks_room))
 
     def _compare_times(self, said: wire.Hello, live: int, now: float) -> None:
         """Tell the others how slow this member is, and know who is not to be waited for."""
@@ -864,6 +875,7 @@ class Driver:
             not self.proof.proven
             or bool(self.succession.end)
             or not self.recoder.is_done
+            or self.repacker.active
             or self.copies.active
             or bool(self.healer.queue)
             or self.keeper.active

@@ -884,7 +884,8 @@ class Node:
         return new_member_id(peer_urls, self.cluster_id, int(time.time()))
 
     def defragment(self) -> None:
-        """Begin to give back what the index does not need any more."""
+        """Begin to give back what index and log do not need any more."""
+        self.driver.repacker.ask()
         if self._data.index is not None:
             self._data.index.compact()
 

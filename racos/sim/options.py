@@ -102,6 +102,7 @@ class Options:
     large_bytes: int = 4000
     inline_limit: int = 256
     compactions: float = 0.02  # share of operations
+    defrag_every: float = 0.0  # mean time between two defragmentations; 0: there are none
     delay: float = 0.0005  # mean of one message
     far: float = 0.0  # so much longer take messages from and to the node n1
     sync: float = 0.001  # mean of one sync

@@ -21,7 +21,7 @@ from racos.core.effects import Effects
 from racos.core.engine import QUEUE
 from racos.core.messages import Buffer, Decide, Hold, Message, Pay, State, Vote
 from racos.core.quorum import Quorum, bits
-from racos.mvcc.command import Command, unsigned
+from racos.mvcc.command import Command, Recode, unsigned
 from racos.mvcc.members.commands import MemberCommand
 from racos.node.driver import Driver
 from racos.node.requests import batch_codec as batches
@@ -169,6 +169,15 @@ class World:
         for machine in self.machines:
             machine.start()
         self.events.after(_LOOK_SECONDS, self._look)
+        if self.options.defrag_every:
+            self._defragment()
+
+    def _defragment(self) -> None:
+        if self._core is not None:
+            return
+        if (driver := self._source.choice(self.machines).driver) is not None:
+            driver.repacker.ask()
+        self.events.after(self._source.expovariate(1 / self.options.defrag_every), self._defragment)
 
     def _run(self) -> Outcomes:
         self.begin()
@@ -241,7 +250,10 @@ class World:
     def _judge(self, core: tuple[int, ...]) -> None:
         order = list(self._order())
         linear = Linear(self.record.calls, self.record.heads)
-        called = [pair for pair in order if not isinstance(unsigned(pair[1]), MemberCommand)]
+        own = MemberCommand | Recode
+        called = [pair for pair in order if not isinstance(unsigned(pair[1]), own)]
+        if repacked := sum([isinstance(command, Recode) for _, command in order]):
+            self.transitions.counts["batches repacked"] = repacked
         model = linear.run(command for _, command in called)
         times = [self._applied_at[place] for place, _ in called]
         rates = Rates(*self.faults.rates)

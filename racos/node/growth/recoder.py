@@ -4,6 +4,8 @@ A value is written once more, batch by batch, and the versions that have it name
 then on: one command in the log (`Recode`). So its new fragments are as safe as those of any write,
 all members change their state at the same point, and the old ones go like those of any value that
 nothing refers to. The live members share the work; where two do the same, the second does nothing.
+
+A defragmentation moves values in the same way (`racos.node.fragments.repacker`).
 """
 
 from __future__ import annotations
@@ -73,13 +75,9 @@ class Recoder:
     def tick(self, now: float) -> None:
         if self.is_done:
             return
-        self._allowance = min(self._rate, self._allowance + self._rate * (now - self._last))
-        self._last = now
-        for position, (since, _) in list(self._under_way.items()):
-            if now - since > SECONDS_MAX:
-                self.ended(position, well=False)
+        self.pass_time(now)
         driver = self._driver
-        if not self._has_room(now):
+        if not self.has_room(now):
             return
         if driver.succession.end:
             return
@@ -88,7 +86,18 @@ class Recoder:
         elif driver.proof.proven and not driver.keeper.is_cramped:
             self._go_on(now)
 
-    def _has_room(self, now: float) -> bool:
+    def pass_time(self, now: float) -> None:
+        self._allowance = min(self._rate, self._allowance + self._rate * (now - self._last))
+        self._last = now
+        for position, (since, _) in list(self._under_way.items()):
+            if now - since > SECONDS_MAX:
+                self.ended(position, well=False)
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._under_way)
+
+    def has_room(self, now: float) -> bool:
         """For one more batch."""
         return (
             now >= self._pause_until
@@ -107,9 +116,9 @@ class Recoder:
         rank = (live & (1 << driver.me) - 1).bit_count()
         for position in positions:
             self._above = position
-            if position % live.bit_count() == rank and position not in self._under_way:
-                self._begin(position, now)
-                if not self._has_room(now):
+            if position % live.bit_count() == rank:
+                self.begin(position, now)
+                if not self.has_room(now):
                     return
 
     def _rest(self, now: float, *, is_done: bool) -> None:
@@ -119,21 +128,21 @@ class Recoder:
         if is_done:
             self._driver.store.recoded_all()
 
-    def _begin(self, position: int, now: float) -> None:
+    def begin(self, position: int, now: float, live_share_max: float = 1.0) -> bool:
+        """Write again what is needed of a batch, if that is no more of its bytes; whether it is."""
+        if position in self._under_way:
+            return False
         driver = self._driver
         round_, lane = driver.catalog.slot(position)
         try:
             descriptor = driver.catalog.descriptor(position)
         except Unreadable:
-            return  # named already, and repaired by the next pass
-        found = [
-            (key, value)
-            for key, value in batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane))
-            if driver.store.refers(key, value)
-        ]
-        if not found:
-            return
+            return False  # named already, and repaired by the next pass
+        keyed = list(batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane)))
+        found = [(key, value) for key, value in keyed if driver.store.refers(key, value)]
         size = sum([value.length for _, value in found])
+        if not found or size > live_share_max * sum([value.length for _, value in keyed]):
+            return False
         self._allowance -= size
         self._under_way[position] = now, size
 
@@ -145,6 +154,7 @@ class Recoder:
             driver.submit(Recode(round_, lane, values), _Outcome(self, position))
 
         driver.load([value for _, value in found], done, background=True)
+        return True
 
     def _failed(self, position: int, key: bytes, error: Exception) -> None:
         """The values cannot be had now. Until they can, or nothing refers to them any more, the

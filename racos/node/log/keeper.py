@@ -49,7 +49,6 @@ class Keeper:
         "_applied",
         "_asked",
         "_changes",
-        "_forgets",
         "_holds",
         "_log",
         "_me",
@@ -61,6 +60,7 @@ class Keeper:
         "cleaner",
         "configs",
         "descriptors",
+        "forgets",
         "is_cramped",
         "may_hold",
         "receiver",
@@ -95,7 +95,7 @@ class Keeper:
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
         self.may_hold = True  # there is disk to spare for `_holds`
         self._holds = Holds()
-        self._forgets = kit.forgets
+        self.forgets = kit.forgets
         self.descriptors = Descriptors(common, catalog, writer)
         self.configs = configs
         self.catalog = catalog
@@ -118,12 +118,12 @@ class Keeper:
         if isinstance(record, PayRecord):
             values = values_per_fragment(record) if record.payload.coded else 0
             self.catalog.add(record, appended.blobs, values)
-        if self._forgets:
+        if self.forgets:
             self.retention.note(record, appended.header.segment, appended.sequence)
 
     def replayed(self, record: Record, entry: Replayed, values: int, frontier: int) -> None:
         """A record read back at start, when the index has applied everything below `frontier`."""
-        if self._forgets:
+        if self.forgets:
             self.retention.note(record, entry.header_place.segment, entry.sequence)
         if isinstance(record, PayRecord):
             self.catalog.replayed(record, entry.blob_places, values, frontier)
@@ -141,7 +141,7 @@ class Keeper:
         changes, self._changes = self._changes, Counter()
         self._applied = end
         self.catalog.settle(end, changes)
-        if self._replayed and self._forgets:  # until then it is not known which segments are needed
+        if self._replayed and self.forgets:  # until then it is not known which segments are needed
             self.retention.advance(self._shelf, end, self._log.last_segment)
 
     def dropped(self) -> None:
@@ -189,7 +189,7 @@ class Keeper:
             self.descriptors.serve(sender, message)
         elif isinstance(message, DescriptorReply):
             self.descriptors.take(sender, message)
-        elif self.receiver.behind(sender, message, frontier) and self._forgets:
+        elif self.receiver.behind(sender, message, frontier) and self.forgets:
             # Another may remember more: above all the one whose state this replica has taken.
             for lane in range(self._total):
                 if lane not in (sender, self._me):
@@ -236,7 +236,7 @@ class Keeper:
         self.scrubber.tick(now)
         if not self.is_cramped:
             self.descriptors.tick(now)
-        idle = self._forgets and not (self.sender.active or self.receiver.active)
+        idle = self.forgets and not (self.sender.active or self.receiver.active)
         if idle and self._log.queued_bytes < CLEANING_QUEUE_BYTES_MAX:
             self.cleaner.tick(now, may_copy=not self.is_cramped)
             if self._log.is_removing:
@@ -247,7 +247,7 @@ class Keeper:
         applied what lies below `everywhere`. Returns the floor.
         """
         catalog, retention, last = self.catalog, self.retention, self._log.last_segment
-        if not self._forgets:
+        if not self.forgets:
             catalog.free(everywhere)
             return 0
         # A member without a vote counts only while it is heard, and it is not while it installs.

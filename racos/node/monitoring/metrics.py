@@ -122,7 +122,7 @@ def _counters(figures: Statistics) -> Iterator[Metric]:
             figures.comparisons.differed,
         ),
         "racos_values_recoded": (
-            "Such batches that this member has coded anew.",
+            "Batches of large values that this member has coded anew.",
             figures.recoded,
         ),
         "racos_read_questions_spared": (

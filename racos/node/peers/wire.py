@@ -81,6 +81,8 @@ class Hello(NamedTuple):
     pause_micros: int = 0
     vetoes: bool = True  # it knows that a member whose lane is off may lose its veto
     runs: bool = True  # it may be asked for the fragments of several values at once
+    repacks: bool = False  # these two: see racos.node.fragments.repacker
+    lacks_room: bool = False
 
 
 class Behind(NamedTuple):
@@ -307,6 +309,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.pairs, frame.hello.vetoes = hello.pairs, hello.vetoes
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
     frame.hello.pause_micros, frame.hello.runs = hello.pause_micros, hello.runs
+    frame.hello.repacks, frame.hello.lacks_room = hello.repacks, hello.lacks_room
     frame.hello.SetInParent()
 
 
@@ -583,7 +586,7 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
-    later = hello.vetoes, hello.runs
+    later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room
     return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later)]
 
 
