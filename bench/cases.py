@@ -154,6 +154,7 @@ class Case:
     down: int = 0  # nodes killed before the load begins
     kill: float = 0.0  # seconds into the window when a node is killed; 0: none is
     pause: int = 0  # a node without clients stands still for so many of each PAUSE_PERIOD_MS
+    back: float = 0.0  # seconds into the window when the nodes that are down start; 0: never
 
     def __post_init__(self) -> None:
         kind = _KINDS.get(self.workload)
@@ -167,6 +168,8 @@ class Case:
             raise ValueError(f"pause is milliseconds of each {PAUSE_PERIOD_MS}, and less than that")
         if self.pause and (self.down or self.kill):
             raise ValueError("pause does not go with down or kill")
+        if self.back and (self.back < 0 or self.kill or not self.down):
+            raise ValueError("back is seconds into the window; it goes with down, and without kill")
         if bool(kind.distribution) != bool(self.distribution):
             raise ValueError(f"{self.workload} takes no distribution of keys")
         if self.size < kind.size_min:
@@ -187,7 +190,7 @@ class Case:
     def parse(cls, text: str) -> Case:
         """A case from NAME[:SIZE[:CLIENTS[:DISTRIBUTION]]][,OPTION=NUMBER].. ; raises ValueError.
 
-        Options: rate, keys, down, kill, pause.
+        Options: rate, keys, down, back, kill, pause.
         """
         head, *options = text.strip().split(",")
         name, *rest = head.split(":")
@@ -219,11 +222,15 @@ class Case:
                 return replace(self, keys=parse_count(number))
             case "down":
                 return replace(self, down=parse_count(number))
+            case "back":
+                return replace(self, back=_seconds(number))
             case "kill":
                 return replace(self, kill=_seconds(number))
             case "pause":
                 return replace(self, pause=parse_count(number))
-        raise ValueError(f"{option!r} is no option: want rate=, keys=, down=, kill= or pause=")
+        raise ValueError(
+            f"{option!r} is no option: want rate=, keys=, down=, back=, kill= or pause="
+        )
 
     @property
     def text(self) -> str:
@@ -243,6 +250,8 @@ class Case:
             parts.append(counted(self.keys, "lease" if self.workload in _LEASES else "key"))
         if self.down:
             parts.append(f"{self.down} down")
+        if self.back:
+            parts.append(f"back after {self.back:g} s")
         if self.kill:
             parts.append(f"a node killed after {self.kill:g} s")
         if self.pause:

@@ -50,7 +50,8 @@ _WORKLOAD = (
     "NAME[:SIZE[:CLIENTS[:DISTRIBUTION]]], and options behind commas, such as "
     "ycsb-a:64k:32:uniform or put:256:100,rate=2000; repeat. "
     f"Names: {', '.join(WORKLOADS)}. Distributions of keys: {', '.join(DISTRIBUTIONS)}. "
-    "Options: rate (per second), keys, down (nodes), kill (a node, after seconds), "
+    "Options: rate (per second), keys, down (nodes), back (these, after seconds), "
+    "kill (a node, after seconds), "
     "pause (a node, for milliseconds of each 100)."
 )
 Workloads = Annotated[

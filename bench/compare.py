@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from . import followers
 from .cases import Case
-from .drive import BenchError, Drive, Kill
+from .drive import BenchError, Drive, Kill, Return
 from .local import ClusterError, Supervisor
 from .probe import leader_position, member_status
 from .procfs import resident_bytes
@@ -76,6 +76,8 @@ class Plan:
     def _check(self, case: Case) -> None:
         if case.kill >= self.seconds:
             raise BenchError(f"the kill must lie within the {self.seconds:g} s of the window")
+        if case.back >= self.seconds:
+            raise BenchError(f"back must lie within the {self.seconds:g} s of the window")
         if (case.kill or case.down) and self.endpoints:
             raise BenchError("to kill a node takes a cluster of its own: leave --endpoints away")
         if (case.kill or case.down) and (self.shared or self.windows > 1):
@@ -298,7 +300,9 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         server_ports=cluster.ports() if cluster is not None else [],
         kill=kill,
         progress=progress,
+        back=Return(case.back, downed, cluster.start) if cluster and case.back else None,
     )
+    is_metered = cluster is not None and not case.back  # new processes would be missed
     async with pausing:
         outcome = await drive.run()
     return Measurement(
@@ -312,8 +316,8 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         latency=outcome.latency,
         timeline=outcome.timeline,
         client_cpu_s=outcome.client_cpu_s,
-        server_cpu_s=outcome.servers.cpu_s if cluster is not None else None,
-        disk_bytes=outcome.servers.written_bytes if cluster is not None else None,
+        server_cpu_s=outcome.servers.cpu_s if is_metered else None,
+        disk_bytes=outcome.servers.written_bytes if is_metered else None,
         wire_bytes=outcome.wire_bytes if cluster is not None else None,
         # Watchers are all new; keys may be there from the cases before.
         memory_empty=before if case.counts_events else turn.memory_empty,

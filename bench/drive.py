@@ -46,6 +46,14 @@ class Kill(NamedTuple):
     kill: Callable[[str], None]
 
 
+class Return(NamedTuple):
+    """Start the nodes that are down so many seconds into the window."""
+
+    after: float
+    names: Sequence[str]
+    start: Callable[[str], None]
+
+
 class Outcome(NamedTuple):
     latency: Histogram
     timeline: Timeline
@@ -79,6 +87,7 @@ class Drive:
         server_ports: Sequence[int],
         kill: Kill | None,
         progress: Watcher,
+        back: Return | None = None,
     ) -> None:
         self._specs = specs
         self._warm_up = warm_up
@@ -86,6 +95,7 @@ class Drive:
         self._server_pids = server_pids
         self._server_ports = server_ports
         self._kill = kill
+        self._back = back
         self._progress = progress
         self._done = [0] * len(specs)
         self._workers: list[Process] = []
@@ -119,17 +129,19 @@ class Drive:
         limit = self._warm_up + self._seconds + self._specs[0].timeout + _GRACE_S
         watch = asyncio.create_task(self._watch_servers(begin, end))
         kill = asyncio.create_task(self._kill_one(begin))
+        back = asyncio.create_task(self._bring_back(begin))
         tasks = [
             asyncio.create_task(self._expect(index, "result", limit))
             for index in range(len(self._workers))
         ]
         try:
             results = await asyncio.gather(*tasks)
+            await back
             return self._merge(results, *await watch, await kill, memory)
         finally:
-            for task in (*tasks, watch, kill):
+            for task in (*tasks, watch, kill, back):
                 task.cancel()
-            await asyncio.gather(*tasks, watch, kill, return_exceptions=True)
+            await asyncio.gather(*tasks, watch, kill, back, return_exceptions=True)
 
     async def _expect(self, index: int, event: str, timeout: float) -> dict[str, Any]:
         """The worker's next message of a kind; counts the progress on the way."""
@@ -190,6 +202,12 @@ class Drive:
         killed_at = monotonic() - begin
         await asyncio.to_thread(self._kill.kill, self._kill.name)
         return killed_at
+
+    async def _bring_back(self, begin: float) -> None:
+        if self._back is not None:
+            await asyncio.sleep(begin + self._back.after - monotonic())
+            for name in self._back.names:
+                self._back.start(name)
 
     def _merge(
         self,

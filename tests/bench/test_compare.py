@@ -115,6 +115,31 @@ def test_a_node_without_clients_is_paused_during_the_load(tmp_path, monkeypatch)
     assert states.count(1) > 1 == max(states)
 
 
+@pytest.mark.process
+@pytest.mark.slow
+def test_a_node_that_was_down_comes_back_during_the_load(tmp_path, monkeypatch):
+    before, start = [], Supervisor.start
+
+    def look_and_start(cluster, name):
+        before.append([each == name for each in cluster.names if cluster.state(each) is State.GONE])
+        start(cluster, name)
+
+    monkeypatch.setattr(Supervisor, "start", look_and_start)
+    result = invoke(
+        *("compare", "--workload=put:4k:4,down=1,back=0.1", "--only=racos", "--seconds=1"),
+        *("--warm-up=0", "--repetitions=1", "--data-dir", str(tmp_path)),
+    )
+    assert result.exit_code == 0, result.stderr
+    assert "1 down, back after 0.1 s" in result.stdout
+    assert before == [[True]]
+
+
+@pytest.mark.parametrize("options", ["back=1", "down=1,kill=1,back=1", "down=1,back=2"])
+def test_who_cannot_come_back(options):
+    with pytest.raises((ValueError, BenchError), match=r"back .* the window"):
+        Plan(cases=(Case.parse(f"put,{options}"),), seconds=2)
+
+
 @pytest.mark.parametrize("where", [{"nodes": 2}, {"endpoints": ("a:1", "b:1", "c:1")}])
 def test_who_cannot_be_paused(where):
     with pytest.raises(BenchError, match="a cluster of its own, of three nodes or more"):
