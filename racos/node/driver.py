@@ -833,9 +833,9 @@ class Driver:
         self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)
         self.recoder.tick(now)
+        self.copies.tick()
         if self.repacker.is_asked:
             self.repacker.tick(now)
-        self.copies.tick()
         live = self.live(now)
         self.proof.tick(now, self.connected)
         self.leases.tick(now, live, live.bit_count() >= self.quorum.answers)

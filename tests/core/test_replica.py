@@ -25,6 +25,7 @@ from racos.core.outbox import ALL
 from racos.core.quorum import Quorum
 from racos.core.recovery import Recovered
 from racos.core.replica import PHASES_AHEAD_MAX, Replica, Settings
+from tests.micro.count import CallCount
 
 Q3 = Quorum(3, 1, 2)
 INLINE = Payload(b"batch")
@@ -105,6 +106,18 @@ def test_a_batch_beyond_the_window_waits_for_it() -> None:
     hear(replica, 0, Skip(0, -1, 0), Skip(2, -1, 0))
     assert replica.window.within(5)
     assert replica.window.slots[15].recorded
+
+
+def test_who_catches_up_does_not_look_at_every_early_batch_for_every_slot() -> None:
+    def calls(early):
+        replica = make(lane=1, window=64)
+        hear(replica, 0, *(Pay(0, at, at - 1, INLINE, 1) for at in range(1000, 1000 + early)))
+        with CallCount() as count:
+            replica.install(0, Chunk(0, 60, tuple((at, INLINE) for at in range(0, 60, 3)), 3000))
+        assert replica.window.frontier >= 60
+        return count.python.total()
+
+    assert calls(100) < 1.2 * calls(1)
 
 
 def test_batches_beyond_the_window_are_kept_up_to_a_bound() -> None:

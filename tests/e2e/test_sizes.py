@@ -51,6 +51,16 @@ class Member:
         answer = self._kv.DeleteRange(pb.DeleteRangeRequest(key=b"k", range_end=b"l"))
         return int(answer.header.revision)
 
+    def put_together(self, values: dict[bytes, bytes]) -> int:
+        puts = [{"request_put": {"key": key, "value": value}} for key, value in values.items()]
+        return int(self._kv.Txn(pb.TxnRequest(success=puts)).header.revision)
+
+    def get(self, key: bytes) -> bytes:
+        return self._kv.Range(pb.RangeRequest(key=key)).kvs[0].value
+
+    def defragment(self) -> None:
+        self._maintenance.Defragment(pb.DefragmentRequest())
+
     def sizes(self) -> Sizes:
         status = self._maintenance.Status(pb.StatusRequest())
         assert status.dbSizeInUse <= status.dbSize
@@ -101,3 +111,19 @@ def test_sizes_are_those_of_the_files_and_of_what_is_needed() -> None:
         assert member.sizes().db == pytest.approx(on_disk(cluster, "n1"), rel=0.01)
         member.put(b"huge", os.urandom(HUGE))
         member.settled(HUGE // 2, 0.01)
+
+
+def test_a_defragmentation_frees_what_was_written_together_with_a_value_that_stays() -> None:
+    with LocalCluster(3) as cluster, channel(cluster.endpoints()[0]) as endpoint:
+        member, value = Member(endpoint), os.urandom(SIZE)
+        member.put_together({b"stays": value} | {b"k%d" % at: os.urandom(SIZE) for at in range(15)})
+        member.clear()
+        member.compact(member.put(b"other", b""), physical=True)
+        member.settled(16 * FRAGMENT, 0.05)
+        member.defragment()
+        member.settled(FRAGMENT, 0.1)
+        cluster.stop_all()
+        cluster.start_all()
+        cluster.wait_ready()
+        with channel(cluster.endpoints()[1]) as other:
+            assert Member(other).get(b"stays") == value

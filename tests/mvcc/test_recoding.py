@@ -157,7 +157,14 @@ def test_every_event_has_the_new_name_whatever_is_written_between(seed, long_ver
     assert recoded > 40
 
 
-def test_what_is_remembered_of_a_long_past_is_small_and_given_back():
+def compact_nothing(store):
+    store.apply(Compact(2))
+    while not store.compact_some(50):
+        pass
+
+
+@pytest.mark.parametrize("end", [Store.recoded_all, compact_nothing])
+def test_what_is_remembered_of_a_long_past_is_small_and_given_back(end):
     store, versions = Store(), 2000
     for number in range(versions):
         store.apply(Put(b"a", coded(number)))
@@ -165,7 +172,7 @@ def test_what_is_remembered_of_a_long_past_is_small_and_given_back():
     try:
         assert store.refers(b"a", coded(7))
         remembered, _ = tracemalloc.get_traced_memory()
-        store.recoded_all()
+        end(store)
         left, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

@@ -189,6 +189,7 @@ def test_a_peer_that_asks_a_slow_disk_gets_its_fragment_later(reader: SlowReader
     values.serve(1, FragmentRequest(7, position, 0, 1 << index))
     assert len(sent) == 0
     assert reader.work() == 1
+    assert reader.reads[True] == 2, "the descriptor too, by which it is checked"
     assert [(each.number, list(each.fragments)) for each in sent] == [(7, [index])]
 
 

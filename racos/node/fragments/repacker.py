@@ -13,12 +13,10 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from racos.core.quorum import bits
 from racos.node.log import entries
-from racos.node.peers.versions import all_know
 from racos.node.slices import Slices
 
 if TYPE_CHECKING:
@@ -67,7 +65,7 @@ class Repacker:
             return
         if not self.is_asked:
             self.is_asked, self._asked_at, self._begun = True, self._clock(), 0
-        self._revision, self._end = driver.store.compact_revision, driver.frontier
+        self._revision = driver.store.compact_revision
         self._cursor = entries.PREFIX
         self._candidates.clear()
 
@@ -101,7 +99,7 @@ class Repacker:
             "the votes are changing": driver.succession.end or not driver.recoder.is_done,
             "a member is away": away or not driver.proof.proven,  # batches would be wide
             # Earlier ones do not say whether they have room.
-            "a member has an earlier version": not all_know(driver, attrgetter("runs")),
+            "a member has an earlier version": not all(hello.runs for hello in said.values()),
             # The copies come before the old segments go.
             "a member's disk is nearly full": not driver.keeper.may_hold
             or any(hello.lacks_room for hello in said.values()),
@@ -129,6 +127,8 @@ class Repacker:
         return False
 
     def _look_further(self, cursor: bytes) -> None:
+        if cursor == entries.PREFIX:
+            self._end = self._driver.frontier
         named, self._cursor = self._driver.catalog.named(cursor)
         for position, entry in named:
             if position >= self._end:
