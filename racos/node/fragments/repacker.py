@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 LIVE_SHARE_MAX: Final = 0.75  # of a batch's bytes: one of which more is needed stays
 NOTICE_SECONDS: Final = 0.3  # in which the others hear that this member was asked
-_TIME_SHARE: Final = 0.25  # for finding the values; to move them takes each member about as long
+_TIME_SHARE: Final = 0.25  # for finding the values; moving them comes on top
 
 
 class Repacker:

@@ -111,7 +111,7 @@ class Runs:
         needed = run.codec.data - len(here)
         peers = [peer for peer in bits(run.unasked) if peer not in here]
         peers.sort(key=lambda peer: (peer - round_) % run.codec.total)
-        if len(peers) >= needed and not self._codes.is_old(round_):  # lanes were others then
+        if len(peers) >= needed:
             for peer in peers[:needed]:
                 self._ask(run, peer, 1 << peer)
         run.answering.append(self._me)
