@@ -6,10 +6,12 @@ from racos.mvcc.command import Compact, DeleteRange, Put, Range
 from racos.node.fragments.healer import Healing
 from racos.node.log import catalog
 from racos.node.log.cleaner import Space
+from racos.storage.segment import segment_name
 from tests.node.batches import put_together, say, stored, without_caches
 from tests.node.cluster import Cluster
 from tests.node.growing import Growing
 from tests.node.test_growing import agreed
+from tests.node.test_scrubber import flip
 
 SIZE = 2000
 FRAGMENT = SIZE // 2
@@ -202,3 +204,14 @@ def test_values_are_coded_for_a_new_number_of_members_first():
     assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1)))
     defragment(cluster, 1)
     assert any("defrag.waits: the votes are changing" in line for line in cluster.reports)
+
+
+def test_a_batch_whose_descriptor_is_damaged_counts_as_failed_and_is_moved_next_time():
+    cluster, _ = sparse()
+    found = cluster.driver(0).catalog
+    place = found.descriptor_place(found.held_places()[0][0])
+    flip(cluster, 0, segment_name(place.segment), place.offset)
+    assert defragment(cluster, 0) == ["defrag.done batches=2 failed=1"]
+    assert any(line.startswith("log.unreadable") for line in cluster.reports)
+    assert defragment(cluster, 0)[1:] == ["defrag.done batches=1 failed=0"]
+    assert held(cluster) == {6}

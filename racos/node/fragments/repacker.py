@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from racos.core.quorum import bits
 from racos.node.log import entries
+from racos.node.log.catalog import Unreadable
 from racos.node.slices import Slices
 
 if TYPE_CHECKING:
@@ -116,7 +117,10 @@ class Repacker:
         if self._candidates:
             if not recoder.has_room(now):
                 return False
-            self._begun += recoder.begin(self._candidates.popleft(), now, LIVE_SHARE_MAX)
+            try:
+                self._begun += recoder.begin(self._candidates.popleft(), now, LIVE_SHARE_MAX)
+            except Unreadable:  # the catalog has named it
+                self._begun += 1
             return True
         if self._cursor is not None:
             self._look_further(self._cursor)

@@ -28,7 +28,7 @@ from racos.node.log.catalog import Catalog
 from racos.node.peers.fragment_messages import FragmentReply, FragmentRequest, run_index, run_of
 from racos.storage.log import Place
 
-RUN_BYTES: Final = 256 << 10  # of its values, at most: put together in about half a millisecond
+RUN_BYTES: Final = 256 << 10  # of its values, at most: they are put together without a pause
 _FIRST_NUMBER: Final = 1 << 62  # of a request; those for single values count from 1
 
 

@@ -11,6 +11,7 @@ A defragmentation moves values in the same way (`racos.node.fragments.repacker`)
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Final
 
@@ -117,7 +118,8 @@ class Recoder:
         for position in positions:
             self._above = position
             if position % live.bit_count() == rank:
-                self.begin(position, now)
+                with suppress(Unreadable):  # named already, and repaired by the next pass
+                    self.begin(position, now)
                 if not self.has_room(now):
                     return
 
@@ -129,15 +131,13 @@ class Recoder:
             self._driver.store.recoded_all()
 
     def begin(self, position: int, now: float, live_share_max: float = 1.0) -> bool:
-        """Write again what is needed of a batch, if that is no more of its bytes; whether it is."""
+        """Write again what is needed of a batch, if that is no more of its bytes; whether it is.
+        Raises Unreadable."""
         if position in self._under_way:
             return False
         driver = self._driver
         round_, lane = driver.catalog.slot(position)
-        try:
-            descriptor = driver.catalog.descriptor(position)
-        except Unreadable:
-            return False  # named already, and repaired by the next pass
+        descriptor = driver.catalog.descriptor(position)
         keyed = list(batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane)))
         found = [(key, value) for key, value in keyed if driver.store.refers(key, value)]
         size = sum([value.length for _, value in found])
