@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from math import isfinite
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .draws import DISTRIBUTIONS, LATEST, UNIFORM, ZIPFIAN
@@ -390,10 +392,10 @@ def parse_count(text: str) -> int:
 
 
 def _seconds(text: str) -> float:
-    try:
-        return float(text)
-    except ValueError:
-        raise ValueError(f"{text!r} is no number of seconds") from None
+    with suppress(ValueError):
+        if isfinite(seconds := float(text)):
+            return seconds
+    raise ValueError(f"{text!r} is no number of seconds")
 
 
 def parse_size(text: str) -> int:

@@ -552,4 +552,8 @@ def _parsed(name: str, value: str) -> Setting:
             raise ValueError(f"no engine {value!r}; there are {', '.join(ENGINES)}")
         return value
     default = next(field.default for field in fields(Options) if field.name == name)
-    return float(value) if isinstance(default, float) else int(value)
+    if not isinstance(default, float):
+        return int(value)
+    if not float(value) >= 0:  # time would run backwards, and the run never end
+        raise ValueError(f"{name} must be 0 or more, not {value}")
+    return float(value)

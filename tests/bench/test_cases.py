@@ -59,6 +59,7 @@ def test_cases_as_people_type_them(text: str, case: Case) -> None:
         ("watch:7", "values of at least 8 bytes"),
         ("put,speed=1", "'speed=1' is no option"),
         ("put,keys=many", "'many' is no number"),
+        ("put,down=1,back=nan", "'nan' is no number of seconds"),
         ("put,kill=soon", "'soon' is no number of seconds"),
         ("put,kill=-1", "cannot be negative"),
         ("put,pause=100", "milliseconds of each 100, and less than that"),

@@ -21,3 +21,9 @@ def test_all_promises_hold(faults):
         assert isinstance(result, Outcomes), result.report()
         repacked += result.counts["batches repacked"]
     assert repacked > 0
+
+
+@pytest.mark.parametrize("setting", ["defrag_every=-1", "defrag_every=nan", "fault_every=-1"])
+def test_a_time_below_zero_is_refused(setting):
+    with pytest.raises(ValueError, match="must be 0 or more"):
+        changed(Options(0), setting)
