@@ -9,7 +9,7 @@ from functools import partial
 from etcdshim.accounts.access import Access
 from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
-from etcdshim.api.long_work import view_of
+from etcdshim.api.long_work import others_first, view_of
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate
 from etcdshim.pb import rpc_pb2 as pb
@@ -42,7 +42,7 @@ class SnapshotService:
         if self._sending >= AT_ONCE_MAX:
             raise Refusal.TOO_MANY_REQUESTS.error()
         load = partial(self._backend.load, background=True)
-        snapshot = Snapshot(view_of(self._backend), load, self._facts())
+        snapshot = Snapshot(view_of(self._backend), load, self._facts(), pause=others_first)
         if not is_current:
             log.warning(
                 "snapshot.behind revision=%d: the other members may have later writes",

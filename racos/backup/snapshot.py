@@ -36,7 +36,10 @@ __all__ = ["Load", "Snapshot"]
 
 Load = Callable[[Sequence[CodedValue]], Awaitable[list[bytes]]]
 
-_STEP = 256  # versions handled without a pause
+_READ_STEP = 96  # versions read from the index without a pause
+# Versions of a group. Fewer would take more round trips for their values: so there is a pause after
+# each thing that is done to them instead.
+_STEP = 256
 _GROUP_BYTES_MAX = 4 << 20  # of values on their way here at once, but never less than one value
 _BLOCK_BYTES = 32 << 10  # what one message carries, as with etcd
 _NAME = attrgetter("revision", "key", "number")
@@ -55,7 +58,9 @@ class Snapshot:
         facts: Facts,
         *,
         leave_out: Callable[[KeyValue], bool] | None = None,
+        pause: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
     ) -> None:
+        self._pause = pause
         self._leave_out = leave_out
         self._view = view
         self._load = load
@@ -115,13 +120,13 @@ class Snapshot:
     async def _sort(self) -> Sorting:
         """Name all versions."""
         names = Sorting()
-        for keys, numbers, records in self._view.steps(_STEP):
+        for keys, numbers, records in self._view.steps(_READ_STEP):
             names.add_all(
                 (kv.mod_revision, kv.key, encoded_size(kv), not kv.version, number)
                 for kv, number in zip(decode_records(keys, records), numbers, strict=True)
                 if self._leave_out is None or not self._leave_out(kv)
             )
-            await asyncio.sleep(0)
+            await self._pause()
         names.finish()
         return names
 
@@ -135,7 +140,7 @@ class Snapshot:
                 layout.add_lengths(keys, map(_SIZE, names))
                 self._groups.append(marshal.dumps((subs, list(map(_NAME, names)))))
                 revision = names[-1].revision
-            await asyncio.sleep(0)
+            await self._pause()
         if revision < self._view.revision:
             self._ghost = revision_key(self._view.revision, 0, False)
 
@@ -153,7 +158,7 @@ class Snapshot:
             for group in self._groups if bucket == KEYS else ():
                 await self._add(writer, *marshal.loads(group))
                 yield b"".join(writer.take())
-                await asyncio.sleep(0)
+                await self._pause()
             for key, value in self._entries(bucket):
                 writer.add(key, value)
         writer.finish()
@@ -163,6 +168,7 @@ class Snapshot:
         self, writer: Writer, subs: Sequence[int], names: Sequence[tuple[int, bytes, int]]
     ) -> None:
         versions = self._view.named(names)
+        await self._pause()
         coded = [kv.value for kv in versions if isinstance(kv.value, CodedValue)]
         loaded = dict(zip(coded, await self._load(coded), strict=True)) if coded else {}
         keys = [
@@ -170,7 +176,10 @@ class Snapshot:
             for kv, sub in zip(versions, subs, strict=True)
         ]
         values = [kv.value if isinstance(kv.value, bytes) else loaded[kv.value] for kv in versions]
-        writer.add_all(keys, list(map(encode_version, versions, values)))
+        encoded = list(map(encode_version, versions, values))
+        await self._pause()
+        writer.add_all(keys, encoded)
+        await self._pause()
 
 
 def _groups(changes: Iterator[_Placed | None]) -> Iterator[list[_Placed]]:

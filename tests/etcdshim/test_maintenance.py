@@ -392,3 +392,19 @@ async def test_an_alarm_of_an_unknown_kind_is_kept_and_told_by_its_number(kind):
     assert list(status.errors) == [f"memberID:7 alarm:{kind} "]
     assert await alarm(server, OFF, 7, kind) == [(7, kind)]
     assert await alarm(server, GET) == []
+
+
+async def test_backups_take_turns_so_that_several_hold_up_others_no_more_than_one() -> None:
+    server = make_server()
+    for number in range(1000):
+        await server.put(b"%d" % number)
+
+    async def turns(count):
+        backups, passed = [Backup(server.backend, server.services) for _ in range(count)], 0
+        while not all(backup.task.done() for backup in backups):
+            await asyncio.sleep(0)
+            passed += 1
+        assert all(backup.answers()[-1].remaining_bytes == 0 for backup in backups)
+        return passed
+
+    assert await turns(4) > 1.5 * await turns(1)
