@@ -6,7 +6,8 @@ what does not (header, events) are encoded apart and joined.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TypeAlias
 
 from etcdshim.api import key_value, values
 from etcdshim.api.long_work import others_first
@@ -82,6 +83,17 @@ class SharedEvent:
         return field
 
 
+Form: TypeAlias = tuple[SharedEvent, bool]  # whether with the previous value
+
+
+async def encode_all(forms: Sequence[Form], backend: Backend) -> None:
+    """Their values are loaded together. Raises as Backend.load."""
+    wanted = [value for event, prev_kv in forms for value in event.coded_values(prev_kv)]
+    loaded = await values.load(backend, wanted)
+    for event, prev_kv in forms:
+        event.encode(prev_kv, loaded)
+
+
 def _size(event: Event) -> int:
     size = 0
     for kv in (event.kv, event.prev_kv):
@@ -130,16 +142,22 @@ class Answer:
 
     async def encode(self, backend: Backend) -> list[bytes]:
         """The messages to send, after what is missing was loaded. Raises as Backend.load."""
-        missing = [event for event in self._events if event.encoded(self._prev_kv) is None]
+        missing = self.missing()
         for start in range(0, len(missing), _EVENTS_PER_STEP):
             if start:
                 await others_first()
-            some = missing[start : start + _EVENTS_PER_STEP]
-            wanted = [value for event in some for value in event.coded_values(self._prev_kv)]
-            loaded = await values.load(backend, wanted)
-            for event in some:
-                event.encode(self._prev_kv, loaded)
+            await encode_all(missing[start : start + _EVENTS_PER_STEP], backend)
         return self._messages()
+
+    @property
+    def count(self) -> int:
+        """Of its events."""
+        return len(self._events)
+
+    def missing(self) -> list[Form]:
+        """Its events that are not encoded yet."""
+        prev_kv = self._prev_kv
+        return [(event, prev_kv) for event in self._events if event.encoded(prev_kv) is None]
 
     def _messages(self) -> list[bytes]:
         fields = [event.encoded(self._prev_kv) or b"" for event in self._events]
@@ -150,6 +168,18 @@ class Answer:
         last = parts.pop()
         marked = [b"".join((self._header, self._watch_id, _FRAGMENT_TRUE, *part)) for part in parts]
         return [*marked, b"".join((self._header, self._watch_id, *last))]
+
+
+def of_one_step(answers: Iterable[Answer], bytes_max: int) -> list[Answer]:
+    """The first ones, as many as may be encoded without a pause."""
+    chosen: list[Answer] = []
+    count = size = 0
+    for answer in answers:
+        count, size = count + answer.count, size + answer.size
+        if count > _EVENTS_PER_STEP or size > bytes_max:
+            break
+        chosen.append(answer)
+    return chosen
 
 
 def _pack(fields: Sequence[bytes], room: int) -> list[list[bytes]]:

@@ -29,7 +29,7 @@ from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.rpc.duplex import Duplex
-from etcdshim.watches.events import Answer, watch_id_field
+from etcdshim.watches.events import Answer, encode_all, of_one_step, watch_id_field
 from etcdshim.watches.history import Piece, Sweep
 from etcdshim.watches.hub import Hub, Watcher, Watchers
 from etcdshim.watches.reader import Reader
@@ -44,6 +44,7 @@ _CODES: dict[int, str] = {
     Code.PERMISSION_DENIED: "PermissionDenied",
     Code.UNAUTHENTICATED: "Unauthenticated",
 }
+_FEW_ANSWERS = 16
 _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual progress
 # Fields of answers: a message object for each costs more than joining them.
 _CREATED = pb.WatchResponse(created=True).SerializeToString()
@@ -79,6 +80,7 @@ class WatchSession:
         self._next_id = 0
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
+        self._loads_ahead = True
         self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
         self._room.set()
@@ -298,6 +300,8 @@ class WatchSession:
     async def _send(self, entry: _Entry, size: int) -> None:
         """Send the outbox's first entry; it leaves the outbox only when it was sent."""
         if isinstance(entry, Answer):
+            if len(self._outbox) > 1 and self._loads_ahead and entry.missing():
+                await self._load_ahead()
             try:
                 messages = await entry.encode(self._backend)
             except BackendFailure as failure:
@@ -310,6 +314,24 @@ class WatchSession:
         self._outbox_bytes -= size
         if self.has_room():
             self._room.set()
+
+    async def _load_ahead(self) -> None:
+        """Load the values of the first answers together. One after the other, a stream would get
+        one event for each round trip to another member, however many come meanwhile."""
+        # Many streams may be in the same state, and go on in the same turn.
+        is_much = len(self._outbox) > _FEW_ANSWERS
+        if is_much:
+            await admission.wait()
+        queued = (entry for entry, _ in self._outbox if isinstance(entry, Answer))
+        answers = of_one_step(queued, self._limits.watch_catch_up_bytes)
+        if len(answers) < 2:
+            return
+        try:
+            await encode_all([form for each in answers for form in each.missing()], self._backend)
+        except BackendFailure:
+            self._loads_ahead = False  # the events before that value are still to be sent
+        if is_much:
+            await admission.wait()
 
     async def _catch_up(self, *, may_wait: bool = True) -> None:
         """Queue the next piece of history for those behind; who has all of it becomes synced."""
