@@ -15,6 +15,9 @@ from racos.mvcc.command import CodedValue, Range, RangeResult, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
+# While there are places, one part in so many more is fetched without: to take one costs about as
+# much as to fetch a small value.
+_SPARE_SHARE = 32
 
 
 async def load(backend: Backend, wanted: Iterable[CodedValue]) -> Mapping[CodedValue, bytes]:
@@ -45,11 +48,12 @@ class Fetches:
     """For gets. What a member has asked of others cannot be taken back, so it asks for little at a
     time: else their answers would queue up until each comes too late."""
 
-    __slots__ = ("_access", "_backend", "_places")
+    __slots__ = ("_access", "_backend", "_places", "_spare_bytes")
 
     def __init__(self, backend: Backend, access: Access) -> None:
         self._access = access
         self._backend = backend
+        self._spare_bytes = FETCHED_BYTES // _SPARE_SHARE
         # A value that nobody can give holds up other clients for a second at most.
         self._places = LargeAnswers(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
 
@@ -68,6 +72,12 @@ class Fetches:
         if (found := self._backend.cached(value)) is not None:
             return result, {value: found}
         waits = not self._places.is_free(call)
+        if not waits and value.length < self._spare_bytes:
+            self._spare_bytes -= value.length
+            try:
+                return result, {value: (await self._backend.load((value,)))[0]}
+            finally:
+                self._spare_bytes += value.length
         async with self._places.take(call, value.length):
             if not waits:
                 return result, {value: (await self._backend.load((value,)))[0]}

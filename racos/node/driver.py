@@ -47,6 +47,7 @@ from racos.node.assembly import Calls, assemble
 from racos.node.disk.stall import Stall
 from racos.node.engines import KITS, Kit
 from racos.node.fragments.copies import Copies
+from racos.node.fragments.order import ManyReaders
 from racos.node.fragments.rebuild import rebuild_open
 from racos.node.fragments.repacker import Repacker
 from racos.node.fragments.values import Loaded
@@ -579,11 +580,19 @@ class Driver:
         is_admitted: bool = False,
     ) -> None:
         """The bytes of coded values, from wherever they can be had; from here during a replay."""
-        absent = self.replica.peers.absent(self._clock()) if self.connected else 0
+        absent = self._absent()
         with self._outbound.bundling() if len(values) > 1 else nullcontext():
             self.values.load_all(
                 values, done, absent, background=background, is_admitted=is_admitted
             )
+
+    def load_each(self, readers: ManyReaders) -> None:
+        """As `load`, for readers of one value each."""
+        with self._outbound.bundling() if len(readers.by_value) > 1 else nullcontext():
+            self.values.load_each(readers, self._absent())
+
+    def _absent(self) -> int:
+        return self.replica.peers.absent(self._clock()) if self.connected else 0
 
     def _load_needed(
         self, values: Sequence[CodedValue], done: Callable[[Loaded | Exception], None]
@@ -652,7 +661,7 @@ class Driver:
 
     def on_down(self, peer: int) -> None:
         self._outbound.reads_short(peer, False)  # a guest, too, may come back as another version
-        self.values.runs.serves(peer, False)
+        self.values.parcels.serves(peer)
         if not self.guests.down(peer):
             self.part(peer)
 
@@ -754,7 +763,7 @@ class Driver:
                 self.replica.receive(sender, message)
             elif isinstance(message, Chunk):
                 self.replica.install(sender, message)
-            elif isinstance(message, wire.FragmentRequest):
+            elif isinstance(message, wire.FOR_FRAGMENTS):
                 self.values.serve(sender, message)
             elif isinstance(message, wire.FragmentReply):
                 self.values.reply(sender, message)
@@ -785,7 +794,7 @@ class Driver:
             self._outbound.listens(sender, message.listens)
             self._outbound.gathers(sender, message.gathers)
             self._outbound.reads_short(sender, message.short_kinds >= shorthand.KINDS)
-            self.values.runs.serves(sender, message.runs)
+            self.values.parcels.serves(sender, runs=message.runs, parcels=message.parcels)
             self.proof.comparison.knows(sender, message.compares)
         elif isinstance(message, wire.Sample):
             self.proof.comparison.on_message(sender, message, self._clock())

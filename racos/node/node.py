@@ -63,7 +63,9 @@ from racos.node.disk.flusher import LogFlusher
 from racos.node.disk.free_space import Sizes
 from racos.node.disk.reader import DiskReader, Reader
 from racos.node.driver import Driver
+from racos.node.fragments.gets import Gets, resolve
 from racos.node.fragments.healer import Healing
+from racos.node.fragments.order import ManyReaders
 from racos.node.fragments.placement import Placement, placement
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
@@ -137,6 +139,7 @@ class Node:
         self._listeners: list[Callable[[int, int], None]] = []
         self._turns = Turns(self._loop, self._turn)
         self._schedule = self._turns.soon
+        self._gets = Gets(self._loop, self._load_each)
         self.gate = Gate()
         self._stopped = False
         self.has_left = False  # it may have heard so from the others, and never apply it
@@ -450,25 +453,23 @@ class Node:
     async def load(self, values: Sequence[CodedValue], *, background: bool = False) -> list[bytes]:
         """The values' bytes in order, verified. Raises Corrupt or RequestTimedOut. What is loaded
         in the background does not enter the cache."""
+        if len(values) == 1 and not background:
+            return [await self._gets.load(values[0])]
         found: dict[CodedValue, bytes] = {}
         for group in groups(values):
             found |= await self._load_group(group, background=background)
         return [found[value] for value in values]
 
+    def _load_each(self, readers: ManyReaders) -> None:
+        if self._stopped:  # no tick would end their wait
+            raise ServerStopped
+        self.driver.load_each(readers)
+
     def _load_group(
         self, values: Sequence[CodedValue], *, background: bool = False
     ) -> asyncio.Future[dict[CodedValue, bytes]]:
         future: asyncio.Future[dict[CodedValue, bytes]] = self._loop.create_future()
-
-        def done(outcome: dict[CodedValue, bytes] | Exception) -> None:
-            if future.done():
-                return
-            if isinstance(outcome, Exception):
-                future.set_exception(outcome)
-            else:
-                future.set_result(outcome)
-
-        self.driver.load(values, done, background=background)
+        self.driver.load(values, partial(resolve, future), background=background)
         return future
 
     def view(self) -> View:

@@ -8,10 +8,11 @@ from math import inf
 from typing import Final
 
 from racos.core.messages import Beat
-from racos.node.peers.wire import FragmentRequest, NodeMessage
+from racos.node.peers.wire import FragmentRequest, NodeMessage, ParcelRequest
 from racos.node.ports import WAKE_SECONDS_MIN
 
-DONE_WITH: Final = frozenset((Beat, FragmentRequest))  # nothing follows from these at once
+# Nothing follows from these at once.
+DONE_WITH: Final = frozenset((Beat, FragmentRequest, ParcelRequest))
 
 
 def are_worth_a_turn(messages: Iterable[NodeMessage]) -> bool:

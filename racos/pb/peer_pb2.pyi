@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Frame(_message.Message):
-    __slots__ = ("pays", "states", "votes", "decides", "holds", "skips", "asks", "probes", "probe_replies", "beat", "chunk", "fragment_requests", "fragment_replies", "hello", "behind", "state_request", "state_chunk", "vow_requests", "vow_replies", "lease_asks", "lease_grants", "notices", "noted", "relayed", "declined", "read_asks", "read_answers", "hash_requests", "hash_replies", "samples", "absences", "bridged", "descriptor_requests", "descriptor_replies", "ballots", "settled", "pulls")
+    __slots__ = ("pays", "states", "votes", "decides", "holds", "skips", "asks", "probes", "probe_replies", "beat", "chunk", "fragment_requests", "fragment_replies", "hello", "behind", "state_request", "state_chunk", "vow_requests", "vow_replies", "lease_asks", "lease_grants", "notices", "noted", "relayed", "declined", "read_asks", "read_answers", "hash_requests", "hash_replies", "samples", "absences", "bridged", "descriptor_requests", "descriptor_replies", "parcel_requests", "ballots", "settled", "pulls")
     PAYS_FIELD_NUMBER: _ClassVar[int]
     STATES_FIELD_NUMBER: _ClassVar[int]
     VOTES_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class Frame(_message.Message):
     BRIDGED_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTOR_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTOR_REPLIES_FIELD_NUMBER: _ClassVar[int]
+    PARCEL_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     BALLOTS_FIELD_NUMBER: _ClassVar[int]
     SETTLED_FIELD_NUMBER: _ClassVar[int]
     PULLS_FIELD_NUMBER: _ClassVar[int]
@@ -80,10 +81,11 @@ class Frame(_message.Message):
     bridged: _containers.RepeatedScalarFieldContainer[int]
     descriptor_requests: _containers.RepeatedScalarFieldContainer[int]
     descriptor_replies: _containers.RepeatedScalarFieldContainer[int]
+    parcel_requests: _containers.RepeatedCompositeFieldContainer[ParcelRequest]
     ballots: _containers.RepeatedCompositeFieldContainer[Ballot]
     settled: _containers.RepeatedCompositeFieldContainer[Settled]
     pulls: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, pays: _Optional[_Iterable[_Union[Pay, _Mapping]]] = ..., states: _Optional[_Iterable[_Union[State, _Mapping]]] = ..., votes: _Optional[_Iterable[_Union[Vote, _Mapping]]] = ..., decides: _Optional[_Iterable[_Union[Decide, _Mapping]]] = ..., holds: _Optional[_Iterable[_Union[Hold, _Mapping]]] = ..., skips: _Optional[_Iterable[_Union[Skip, _Mapping]]] = ..., asks: _Optional[_Iterable[int]] = ..., probes: _Optional[_Iterable[int]] = ..., probe_replies: _Optional[_Iterable[_Union[ProbeReply, _Mapping]]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ..., fragment_requests: _Optional[_Iterable[_Union[FragmentRequest, _Mapping]]] = ..., fragment_replies: _Optional[_Iterable[_Union[FragmentReply, _Mapping]]] = ..., hello: _Optional[_Union[Hello, _Mapping]] = ..., behind: _Optional[_Union[Behind, _Mapping]] = ..., state_request: _Optional[_Union[StateRequest, _Mapping]] = ..., state_chunk: _Optional[_Union[StateChunk, _Mapping]] = ..., vow_requests: _Optional[_Iterable[_Union[VowRequest, _Mapping]]] = ..., vow_replies: _Optional[_Iterable[_Union[VowReply, _Mapping]]] = ..., lease_asks: _Optional[_Iterable[int]] = ..., lease_grants: _Optional[_Iterable[int]] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., noted: _Optional[_Iterable[int]] = ..., relayed: _Optional[_Union[Relayed, _Mapping]] = ..., declined: _Optional[_Iterable[bytes]] = ..., read_asks: _Optional[_Iterable[int]] = ..., read_answers: _Optional[_Iterable[_Union[ReadAnswer, _Mapping]]] = ..., hash_requests: _Optional[_Iterable[_Union[HashRequest, _Mapping]]] = ..., hash_replies: _Optional[_Iterable[_Union[HashReply, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[Sample, _Mapping]]] = ..., absences: _Optional[_Iterable[_Union[Absence, _Mapping]]] = ..., bridged: _Optional[_Iterable[int]] = ..., descriptor_requests: _Optional[_Iterable[int]] = ..., descriptor_replies: _Optional[_Iterable[int]] = ..., ballots: _Optional[_Iterable[_Union[Ballot, _Mapping]]] = ..., settled: _Optional[_Iterable[_Union[Settled, _Mapping]]] = ..., pulls: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, pays: _Optional[_Iterable[_Union[Pay, _Mapping]]] = ..., states: _Optional[_Iterable[_Union[State, _Mapping]]] = ..., votes: _Optional[_Iterable[_Union[Vote, _Mapping]]] = ..., decides: _Optional[_Iterable[_Union[Decide, _Mapping]]] = ..., holds: _Optional[_Iterable[_Union[Hold, _Mapping]]] = ..., skips: _Optional[_Iterable[_Union[Skip, _Mapping]]] = ..., asks: _Optional[_Iterable[int]] = ..., probes: _Optional[_Iterable[int]] = ..., probe_replies: _Optional[_Iterable[_Union[ProbeReply, _Mapping]]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ..., fragment_requests: _Optional[_Iterable[_Union[FragmentRequest, _Mapping]]] = ..., fragment_replies: _Optional[_Iterable[_Union[FragmentReply, _Mapping]]] = ..., hello: _Optional[_Union[Hello, _Mapping]] = ..., behind: _Optional[_Union[Behind, _Mapping]] = ..., state_request: _Optional[_Union[StateRequest, _Mapping]] = ..., state_chunk: _Optional[_Union[StateChunk, _Mapping]] = ..., vow_requests: _Optional[_Iterable[_Union[VowRequest, _Mapping]]] = ..., vow_replies: _Optional[_Iterable[_Union[VowReply, _Mapping]]] = ..., lease_asks: _Optional[_Iterable[int]] = ..., lease_grants: _Optional[_Iterable[int]] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., noted: _Optional[_Iterable[int]] = ..., relayed: _Optional[_Union[Relayed, _Mapping]] = ..., declined: _Optional[_Iterable[bytes]] = ..., read_asks: _Optional[_Iterable[int]] = ..., read_answers: _Optional[_Iterable[_Union[ReadAnswer, _Mapping]]] = ..., hash_requests: _Optional[_Iterable[_Union[HashRequest, _Mapping]]] = ..., hash_replies: _Optional[_Iterable[_Union[HashReply, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[Sample, _Mapping]]] = ..., absences: _Optional[_Iterable[_Union[Absence, _Mapping]]] = ..., bridged: _Optional[_Iterable[int]] = ..., descriptor_requests: _Optional[_Iterable[int]] = ..., descriptor_replies: _Optional[_Iterable[int]] = ..., parcel_requests: _Optional[_Iterable[_Union[ParcelRequest, _Mapping]]] = ..., ballots: _Optional[_Iterable[_Union[Ballot, _Mapping]]] = ..., settled: _Optional[_Iterable[_Union[Settled, _Mapping]]] = ..., pulls: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Pay(_message.Message):
     __slots__ = ("lane", "round", "previous", "held", "values", "coded", "spare")
@@ -255,6 +257,18 @@ class FragmentRequest(_message.Message):
     unchecked: bool
     def __init__(self, number: _Optional[int] = ..., position: _Optional[int] = ..., value_index: _Optional[int] = ..., want: _Optional[int] = ..., whole: _Optional[bytes] = ..., unchecked: _Optional[bool] = ...) -> None: ...
 
+class ParcelRequest(_message.Message):
+    __slots__ = ("number", "positions", "runs", "want")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    RUNS_FIELD_NUMBER: _ClassVar[int]
+    WANT_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    positions: _containers.RepeatedScalarFieldContainer[int]
+    runs: _containers.RepeatedScalarFieldContainer[int]
+    want: int
+    def __init__(self, number: _Optional[int] = ..., positions: _Optional[_Iterable[int]] = ..., runs: _Optional[_Iterable[int]] = ..., want: _Optional[int] = ...) -> None: ...
+
 class FragmentReply(_message.Message):
     __slots__ = ("number", "held")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -264,7 +278,7 @@ class FragmentReply(_message.Message):
     def __init__(self, number: _Optional[int] = ..., held: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life", "pairs", "sync_micros", "trip_micros", "pause_micros", "vetoes", "runs", "repacks", "lacks_room")
+    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life", "pairs", "sync_micros", "trip_micros", "pause_micros", "vetoes", "runs", "repacks", "lacks_room", "parcels")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_URLS_FIELD_NUMBER: _ClassVar[int]
     LISTENS_FIELD_NUMBER: _ClassVar[int]
@@ -286,6 +300,7 @@ class Hello(_message.Message):
     RUNS_FIELD_NUMBER: _ClassVar[int]
     REPACKS_FIELD_NUMBER: _ClassVar[int]
     LACKS_ROOM_FIELD_NUMBER: _ClassVar[int]
+    PARCELS_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_urls: _containers.RepeatedScalarFieldContainer[str]
     listens: bool
@@ -307,7 +322,8 @@ class Hello(_message.Message):
     runs: bool
     repacks: bool
     lacks_room: bool
-    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ..., pairs: _Optional[bool] = ..., sync_micros: _Optional[int] = ..., trip_micros: _Optional[int] = ..., pause_micros: _Optional[int] = ..., vetoes: _Optional[bool] = ..., runs: _Optional[bool] = ..., repacks: _Optional[bool] = ..., lacks_room: _Optional[bool] = ...) -> None: ...
+    parcels: bool
+    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ..., pairs: _Optional[bool] = ..., sync_micros: _Optional[int] = ..., trip_micros: _Optional[int] = ..., pause_micros: _Optional[int] = ..., vetoes: _Optional[bool] = ..., runs: _Optional[bool] = ..., repacks: _Optional[bool] = ..., lacks_room: _Optional[bool] = ..., parcels: _Optional[bool] = ...) -> None: ...
 
 class Relayed(_message.Message):
     __slots__ = ("life", "tag")

@@ -428,6 +428,20 @@ async def test_so_are_hashes_logins_and_short_lists(kind, method, asked):
     server.services.close()
 
 
+async def test_a_few_small_gets_need_no_place_while_there_are_some(monkeypatch):
+    monkeypatch.setattr(values, "FETCHED_BYTES", 80 * 2000)
+    server = await fill(served(), 1, 2000)
+    await server.put(b"large", bytes(80 * 2000))
+    for first, under_way in ((b"k00000", 82), (b"large", 1), (b"k00000", 82)):
+        server.backend.open.clear()
+        keys = [first] + [b"k00000"] * 99
+        calls = [begin(server, "KV/Range", pb.RangeRequest(key=key)) for key in keys]
+        await turns()
+        assert server.services.waiting()["get"] == 100 - under_way
+        server.backend.open.set()
+        await asyncio.gather(*calls)
+
+
 async def test_gets_with_and_without_options_share_their_places(monkeypatch):
     monkeypatch.setattr(values, "FETCHED_BYTES", 1)
     server = await fill(served(), 2, 2000)

@@ -14,8 +14,8 @@ def put_together(cluster, count, prefix=b"k", size=300):
     return values
 
 
-def stored(cluster):
-    return cluster.driver(0).store.range(Range(b"\0", b"\0")).kvs
+def stored(cluster, lane=0):
+    return cluster.driver(lane).store.range(Range(b"\0", b"\0")).kvs
 
 
 def without_caches(cluster):

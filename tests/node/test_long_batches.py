@@ -56,6 +56,10 @@ def test_a_value_that_comes_from_the_disk_is_read_without_its_batchs_descriptor(
     monkeypatch.setattr(MemFile, "read_now", lambda *_: None)
     monkeypatch.setattr(MemFile, "read", lambda *asked: lengths.append(asked[2]) or usual(*asked))
     read(cluster)
+    assert lengths == [sum(map(len, values.values()))]
+    lengths.clear()
+    for kv in stored(cluster):
+        cluster.driver(0).load([kv.value], lambda _: None)
     assert lengths == [len(value) for value in values.values()]
 
 

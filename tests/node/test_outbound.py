@@ -22,6 +22,7 @@ from racos.core.outbox import ALL
 from racos.mvcc.command import Put, Range
 from racos.node.peers import wire
 from racos.node.peers.outbound import HOLD_SECONDS, Outbound
+from tests.node.batches import say
 from tests.node.cluster import Cluster
 from tests.node.test_healing import forget_cached
 
@@ -178,6 +179,8 @@ def test_the_fragments_of_a_list_share_frames_of_bounded_size(values, size, ques
     written = {b"k%03d" % number: bytes([number]) * size for number in range(values)}
     for key, value in written.items():
         cluster.submit(1, Put(key, value))
+    for lane in (1, 2):  # else the small ones would be one parcel
+        say(cluster, lane, runs=False, parcels=False)
     cluster.run(0.5)
     forget_cached(cluster)
     cluster.step()

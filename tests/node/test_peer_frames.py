@@ -24,7 +24,7 @@ from racos.core.messages import (
     State,
     Vote,
 )
-from racos.node.peers.fragment_messages import DescriptorRequest
+from racos.node.peers.fragment_messages import DescriptorRequest, ParcelRequest
 from racos.node.peers.relay_messages import Declined, ReadAnswer, ReadAsk
 from racos.node.peers.whole import whole
 from racos.node.peers.wire import (
@@ -57,6 +57,7 @@ PLAIN: list[NodeMessage] = [
     Notice(1 << 61, 30),
     Noted(1 << 61),
     FragmentRequest(5, 31, 2, 0b101),
+    ParcelRequest(1 << 62, (31, 1 << 40), (2, 2**32 - 1), 0b101),
     Beat(-1, 22, 21),
     Hello(
         "n1",
@@ -67,6 +68,7 @@ PLAIN: list[NodeMessage] = [
         trip_micros=2,
         pause_micros=2**32 - 1,
         vetoes=False,
+        parcels=False,
     ),
     Declined(bytes(16)),
     ReadAsk(1 << 61),

@@ -34,6 +34,7 @@ class Client:
     def __init__(self, channels: Sequence[grpc.Channel], size: int) -> None:
         self.channels = channels
         self._stubs = cycle(map(KVStub, channels))
+        self.size = size
         self._value = bytes(size)
         self.prefix = b""
         self.revisions: list[int] = []

@@ -37,6 +37,9 @@ class ValueCache:
         self._batches: dict[int, tuple[Mapping[int, Sequence[Buffer]], int]] = {}
         self._batches_size = 0
 
+    def __contains__(self, digest: bytes) -> bool:
+        return digest in self._entries
+
     def get(self, digest: bytes) -> bytes | None:
         found = self._entries.get(digest)
         if found is not None:
@@ -79,6 +82,10 @@ class ValueCache:
         _, size = self._batches.pop(position, ({}, 0))
         self._batches_size -= size
         return size > 0
+
+    def batch(self, position: int) -> Mapping[int, Sequence[Buffer]] | None:
+        """Its fragments, if it is among the newest."""
+        return self._batches[position][0] if position in self._batches else None
 
     def fragments(self, position: int, value_index: int, want: int) -> dict[int, Buffer]:
         fragments, _ = self._batches.get(position, ({}, 0))

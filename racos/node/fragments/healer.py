@@ -231,7 +231,7 @@ class Healer:
     def _may_start(self) -> bool:
         if self._allowance <= 0 or len(self._busy) >= self.limits.batches:
             return False
-        yielding = self._values.foreground > 0
+        yielding = bool(self._values.foreground or self._values.parcels.awaited)
         # Clients who always read must not keep a replica from ever becoming whole again.
         return not yielding or self._now - self._started_at >= self.limits.yield_seconds
 

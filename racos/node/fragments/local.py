@@ -7,16 +7,23 @@ who want it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
+from operator import itemgetter
+from typing import TypeAlias
 
 from racos.buffers import Buffer
+from racos.core.quorum import bits
 from racos.erasure.verify import FRAGMENT_DIGEST_BYTES, BadFragment, check_fragment
 from racos.node.disk.reader import Reader
+from racos.node.fragments.cache import ValueCache
 from racos.node.log.catalog import Catalog, Unreadable
+from racos.node.peers.fragment_messages import run_of
 from racos.pb import batch_pb2 as pb
 from racos.storage.log import Place
 
 Found = dict[int, Buffer]  # by fragment index; not verified
+_Part: TypeAlias = Buffer | Place
 
 
 class LocalFragments:
@@ -88,19 +95,59 @@ class LocalFragments:
         self._reader.start(work, finish)
         return coming
 
-    def read(self, places: dict[int, Place], done: Callable[[Found], None]) -> None:
-        """Call `done` with what is at these places, at once or later. What cannot be read is left
-        out, and not dropped: that is for `get`, which knows the value."""
+    def locate(
+        self,
+        positions: Sequence[int],
+        runs: Sequence[int],
+        want: int,
+        count: int,
+        cache: ValueCache,
+    ) -> dict[int, list[_Part]]:
+        """So many of the wanted fragments, at most, of which the parts of all these runs are here.
+        See `ParcelRequest`."""
+        found = ((index, self._parts(positions, runs, index, cache)) for index in bits(want))
+        return dict(islice(filter(itemgetter(1), found), count))
+
+    def _parts(
+        self, positions: Sequence[int], runs: Sequence[int], index: int, cache: ValueCache
+    ) -> list[_Part]:
+        parts: list[_Part] = []
+        for position, run in zip(positions, map(run_of, runs), strict=True):
+            recent = cache.batch(position)
+            if recent and index in recent:
+                parts += recent[index][run.start : run.stop]
+            elif place := self._catalog.place_of_run(position, run, index):
+                parts.append(place)
+            else:
+                return []
+        return parts
+
+    def read(self, located: dict[int, list[_Part]], done: Callable[[Found], None]) -> None:
+        """Call `done` with these fragments, each joined, at once or later. What cannot be read is
+        left out, and not dropped: that is for `get`, which knows the value."""
         reading = self._catalog.reading
-        read = {index: reading.now(place) for index, place in places.items()}
-        cold = {index: reading.later(places[index]) for index in places if read[index] is None}
+        read: dict[int, list[Buffer]] = {}
+        cold: list[tuple[list[Buffer], int, Callable[[], bytes | None]]] = []
+        for index, parts in located.items():
+            row = read[index] = []
+            for part in parts:
+                if not isinstance(part, Place):
+                    row.append(part)
+                elif (data := reading.now(part)) is None:
+                    cold.append((row, len(row), reading.later(part)))
+                    row.append(b"")
+                else:  # of a record that is not written yet, the log gives one blob only
+                    row.append(data if len(data) == part.length else b"")
+
+        def work() -> None:
+            for row, at, later in cold:
+                row[at] = later() or b""
 
         def finish() -> None:
-            # Of a record that is not written yet, the log gives one blob only.
-            done({i: data for i, data in read.items() if data and len(data) == places[i].length})
+            done({index: b"".join(row) for index, row in read.items() if all(row)})
 
         if cold:
-            self._reader.start(lambda: read.update({i: cold[i]() for i in cold}), finish)
+            self._reader.start(work, finish)
         else:
             finish()
 

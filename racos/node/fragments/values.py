@@ -7,9 +7,10 @@ that it was made of: the damaged ones are dropped and named, and others take the
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple, Protocol, TypeAlias
+from math import inf
+from typing import NamedTuple, Protocol
 
 from racos.core.messages import Buffer
 from racos.core.quorum import bits
@@ -21,14 +22,14 @@ from racos.node.common import Common
 from racos.node.fragments.cache import ValueCache as ValueCache  # programs import it from here
 from racos.node.fragments.demand import Demand
 from racos.node.fragments.local import Found, LocalFragments, sound
-from racos.node.fragments.runs import Receiver, Runs
+from racos.node.fragments.order import Done as Done
+from racos.node.fragments.order import Loaded as Loaded
+from racos.node.fragments.order import ManyReaders, OneReader, Order
+from racos.node.fragments.parcels import Parcels
 from racos.node.growth.codes import Codes
 from racos.node.log.catalog import Catalog
-from racos.node.peers.fragment_messages import RUNS_FROM
+from racos.node.peers.fragment_messages import RUNS_FROM, ParcelRequest
 from racos.node.peers.wire import FragmentReply, FragmentRequest
-
-Done = Callable[[bytes | Exception], None]
-Loaded: TypeAlias = dict[CodedValue, bytes]  # verified
 
 
 class Load(Protocol):
@@ -40,6 +41,10 @@ class Load(Protocol):
 
 
 FETCHES_MAX = 10_000  # then readers are refused
+# Of what a client waits for. An event's two values, and long ones, are better asked of their
+# writer, who may have them whole in memory.
+_PARCEL_VALUES_MIN = 3
+_PARCEL_VALUE_BYTES_MAX = 32 << 10
 
 
 class TooFewFragments(RequestTimedOut):
@@ -123,7 +128,7 @@ class Values:
         "guests",
         "me",
         "now",
-        "runs",
+        "parcels",
         "timing",
     )
 
@@ -138,11 +143,11 @@ class Values:
         self.timing = Timing()
         self.cache = ValueCache(cache_bytes)
         self.demand = Demand()
-        self.foreground = 0  # values on their way that somebody waits for
+        self.foreground = 0  # single values on their way that somebody waits for
         self.now = 0.0
         self._quorum = common.quorum
         self._codes = Codes(catalog.generations, common.codec)
-        self.runs = Runs(common, catalog, self._local, self._codes)
+        self.parcels = Parcels(self, common, catalog, self._local, self._codes)
         self.guests = 0  # bit set of peers behind the lanes: they may have what is of earlier ones
         self._catalog = catalog
         self._send = common.tell
@@ -173,8 +178,10 @@ class Values:
         found = self.cache.get(value.digest)
         if found is not None:
             return found
+        if not self.cache.batch(position := self.position(value)):
+            return None
         needed = self._codes.of(value.round).data
-        fragments = self.cache.fragments(self.position(value), value.index, (1 << needed) - 1)
+        fragments = self.cache.fragments(position, value.index, (1 << needed) - 1)
         if len(fragments) < needed:
             return None
         try:
@@ -206,7 +213,7 @@ class Values:
         name = (value.round, value.lane, value.index)
         fetch = self._by_name.get(name)
         if fetch is None:
-            if not is_admitted and len(self._fetches) >= FETCHES_MAX:
+            if not is_admitted and self._under_way >= FETCHES_MAX:
                 done(TooManyRequests(f"{FETCHES_MAX} values are being loaded"))
                 return
             fetch = self._begin(name, value)
@@ -245,10 +252,13 @@ class Values:
         if late and self._fetches.get(fetch.number) is fetch and not self._finish(fetch):
             self._ask_more(fetch)
 
-    def serve(self, peer: int, request: FragmentRequest) -> None:
+    def serve(self, peer: int, request: FragmentRequest | ParcelRequest) -> None:
         """Answer another replica: what is here of what it wants, at most k fragments."""
+        if isinstance(request, ParcelRequest):
+            self.parcels.serve(peer, request)
+            return
         if request.value_index >= RUNS_FROM:
-            self.runs.serve(peer, request)
+            self.parcels.serve(peer, ParcelRequest.of_run(request))
             return
         whole = self.cache.get(request.whole) if request.whole else None
         if whole is not None:
@@ -277,7 +287,7 @@ class Values:
         self._heard_at[peer] = self.now
         fetch = self._fetches.get(reply.number)
         if fetch is None:
-            self.runs.reply(peer, reply)
+            self.parcels.reply(peer, reply)
             return
         self._take(fetch, reply.fragments, peer)
         fetch.answering &= ~(1 << peer)
@@ -322,11 +332,16 @@ class Values:
         if len(fetch.have) > needed:  # not all of them are in the value
             self._drop_damaged(fetch)
         if not fetch.background:
-            self.cache.put(value.digest, data)
-            if self.cache.fragments(self.position(value), value.index, -1):
-                self.demand.read()
+            self.remember({value: data})
         self._end(fetch, data)
         return True
+
+    def remember(self, loaded: Loaded) -> None:
+        """A client has read these."""
+        for value, data in loaded.items():
+            self.cache.put(value.digest, data)
+            if self.cache.batch(self.position(value)):
+                self.demand.read()
 
     def _put_together(self, value: CodedValue, fragments: Mapping[int, Buffer]) -> bytes:
         """Raises BadFragment if they do not make the value."""
@@ -437,13 +452,13 @@ class Values:
     @property
     def active(self) -> bool:
         """Whether anybody waits for fragments."""
-        return bool(self._fetches) or self.runs.active
+        return bool(self._fetches) or self.parcels.active
 
     def tick(self, now: float) -> None:
         """Hedge slow answers, repeat lost questions, give up at the deadline."""
         self.now = now
-        if self.runs.active:
-            self.runs.give_up(self._is_late)
+        if self.parcels.active:
+            self.parcels.tick(now - self.timing.hedge, self._is_late)
         narrow = _since(self._part_at, now - self.timing.pause) if self._fetches else 0
         for fetch in list(self._fetches.values()):
             # Where nobody waits, to begin anew would only put it at the end of the queue.
@@ -458,10 +473,11 @@ class Values:
             elif now - fetch.begun >= self.timing.hedge and self._unasked(fetch):
                 self._ask(fetch, self._unasked(fetch))
 
-    def _is_late(self, begun: float, answering: int) -> bool:
+    def _is_late(self, begun: float, answering: int, background: bool) -> bool:
         """Whether the answers of these peers are not to be expected any more."""
         now, timing = self.now, self.timing
-        coming = _since(self._part_at, now - timing.pause) if now - begun < timing.narrow else 0
+        patience = timing.narrow if background else timing.queued
+        coming = _since(self._part_at, now - timing.pause) if now - begun < patience else 0
         if now - begun < timing.queued:
             coming |= _since(self._heard_at, now - timing.again)
         return now - begun >= timing.again and not answering & coming
@@ -469,6 +485,8 @@ class Values:
     def inherit(self, old: Values) -> None:
         """Load what somebody waits for there: the members changed."""
         self.cache, self.now = old.cache, old.now
+        for values, order in old.parcels.hand_over():
+            self.load_singly(values, order._replace(absent=0))  # lanes have other numbers now
         for fetch in list(old._fetches.values()):
             waiting, fetch.waiters = fetch.waiters, deque()
             for waiter in waiting:
@@ -479,7 +497,7 @@ class Values:
 
     def stop(self, error: Exception) -> None:
         """Answer everyone who waits; no tick will."""
-        self.runs.stop(error)
+        self.parcels.stop(error)
         for fetch in list(self._fetches.values()):
             self._end(fetch, error)
 
@@ -518,37 +536,42 @@ class Values:
     ) -> None:
         """Load several; `done` gets all of them, or the first failure. None is refused for the sake
         of the others: the values of a batch, however many, must come to be healed."""
-        is_admitted = is_admitted or len(self._fetches) < FETCHES_MAX
+        is_admitted = is_admitted or self._under_way < FETCHES_MAX
         wanted = list(dict.fromkeys(values))
-        found: Loaded = {}
-        failed = False
-
-        def one(value: CodedValue, outcome: bytes | Exception) -> None:
-            nonlocal failed
-            if failed:
-                return
-            if isinstance(outcome, Exception):
-                failed = True
-                done(outcome)
-                return
-            found[value] = outcome
-            if len(found) == len(wanted):
-                done(found)
-
-        def singly(some: Iterable[CodedValue]) -> None:
-            for value in some:
-                told = partial(one, value)
-                self.load(value, told, absent, background=background, is_admitted=is_admitted)
-
-        if not wanted:
-            done(found)
-        elif background and is_admitted and len(wanted) > 1:
-            cached = {value: None for value in wanted if self.cache.get(value.digest) is not None}
-            singly(cached)
-            rest = [value for value in wanted if value not in cached]
-            self.runs.load(rest, Receiver(one, singly), absent, self.now)
+        if wanted:
+            reader = OneReader(len(wanted), done)
+            self._load_many(wanted, Order(reader, absent, background, is_admitted))
         else:
-            singly(wanted)
+            done({})
+
+    def load_each(self, readers: ManyReaders, absent: int = 0) -> None:
+        """As `load`, for each of them."""
+        is_admitted = self._under_way + len(readers.by_value) <= FETCHES_MAX
+        self._load_many(readers.by_value, Order(readers, absent, False, is_admitted))
+
+    def _load_many(self, values: Collection[CodedValue], order: Order) -> None:
+        if not order.is_admitted or len(values) < (2 if order.background else _PARCEL_VALUES_MIN):
+            self.load_singly(values, order)
+            return
+        longest = inf if order.background else _PARCEL_VALUE_BYTES_MAX
+        single: list[CodedValue] = []
+        together: list[CodedValue] = []
+        for value in values:
+            is_coming = (value.round, value.lane, value.index) in self._by_name
+            is_single = is_coming or value.length > longest or value.digest in self.cache
+            (single if is_single else together).append(value)
+        self.load_singly(single, order)
+        self.parcels.load(together, order, self.now)
+
+    def load_singly(self, values: Iterable[CodedValue], order: Order) -> None:
+        readers, absent, background, is_admitted = order
+        for value in values:
+            told = partial(readers.take_one, value)
+            self.load(value, told, absent, background=background, is_admitted=is_admitted)
+
+    @property
+    def _under_way(self) -> int:
+        return len(self._fetches) + len(self.parcels.awaited)
 
 
 def _since(times: Mapping[int, float], since: float) -> int:

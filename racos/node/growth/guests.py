@@ -151,7 +151,7 @@ class Guests:
         elif isinstance(message, Relayed | ReadAsk):
             if guest.generation == self._number and driver.votes:
                 driver.deputy.on_message(peer, message, self._clock())
-        elif isinstance(message, wire.FragmentRequest):
+        elif isinstance(message, wire.FOR_FRAGMENTS):
             driver.values.serve(peer, message)
         elif isinstance(message, wire.FragmentReply):
             driver.values.reply(peer, message)

@@ -265,17 +265,16 @@ class Catalog:
             if want >> index & 1 and value_index < len(places)
         }
 
-    def places_of_run(self, position: int, run: range, want: int) -> dict[int, Place]:
-        """Likewise of values that follow each other. A fragment with known damage is left out."""
-        entry = self._entry(position)
+    def place_of_run(self, position: int, run: range, index: int) -> Place | None:
+        """Likewise of one fragment of values that follow each other, unless it has known damage."""
+        if index in self._dropped.batches.get(position, ()):
+            return None
+        entry = self._in_memory(position)
         if entry is None:
-            return {}
-        want &= ~self._dropped.mask(position)
-        return {
-            index: places.of_run(run)
-            for index, places in entry.fragments.items()
-            if want >> index & 1 and run.stop <= len(places)
-        }
+            data = self._shelf.get(entries.key_of(position))
+            return None if data is None else entries.place_of_run(data, run, index)
+        places = entry.fragments.get(index)
+        return places.of_run(run) if places and run.stop <= len(places) else None
 
     def descriptor_place(self, position: int) -> Place | None:
         entry = self._entry(position)

@@ -150,6 +150,15 @@ def places_of_value(data: bytes, value_index: int, want: int) -> dict[int, Place
     }
 
 
+def place_of_run(data: bytes, run: range, index: int) -> Place | None:
+    """Likewise, where one fragment of these values is."""
+    _, held, values = _HEAD.unpack_from(data)
+    if not held >> index & 1 or run.stop > values:
+        return None
+    first = _HEAD.size + (1 + (held & (1 << index) - 1).bit_count() * values) * _PLACE.size
+    return _covering(data[first + run.start * _PLACE.size : first + run.stop * _PLACE.size])
+
+
 def joined(record_held: int, blobs: Iterable[Place], values: int) -> dict[int, Places]:
     """The fragments of a record, whose blobs are the descriptor and then `values` per fragment."""
     rest = b"".join(starmap(_PLACE.pack, islice(blobs, 1, None)))

@@ -10,7 +10,7 @@ RUNS_FROM: Final = 1 << 16  # of `FragmentRequest.value_index`; no batch has so 
 
 
 class FragmentRequest(NamedTuple):
-    """Please send what you have, among `want`, of one coded value, or of a run (`run_index`)."""
+    """Please send what you have, among `want`, of one coded value, or of a run (`run_of`)."""
 
     number: int
     position: int
@@ -20,15 +20,26 @@ class FragmentRequest(NamedTuple):
     unchecked: bool = False  # who asks checks them, and asks again if one is damaged
 
 
-def run_index(run: range) -> int:
-    """The `value_index` that asks for several values of a batch. The reply has their fragments
-    joined, and unchecked. Only for members that say `Hello.runs`."""
-    return (len(run) - 1) * RUNS_FROM + run.start
-
-
 def run_of(value_index: int) -> range:
+    """The values of a batch that it asks for. If they are several, the reply has their fragments
+    joined, and unchecked: only for members that say `Hello.runs`."""
     more, first = divmod(value_index, RUNS_FROM)
     return range(first, first + more + 1)
+
+
+class ParcelRequest(NamedTuple):
+    """Likewise of several runs of one generation. The reply has the fragments that are there of
+    all of them, joined and unchecked. Only for members that say `Hello.parcels`."""
+
+    number: int
+    positions: tuple[int, ...]
+    runs: tuple[int, ...]  # one for each position: see `run_of`
+    want: int
+
+    @staticmethod
+    def of_run(request: FragmentRequest) -> ParcelRequest:
+        number, position, run, want, *_ = request
+        return ParcelRequest(number, (position,), (run,), want)
 
 
 class FragmentReply(NamedTuple):

@@ -40,6 +40,7 @@ from racos.node.peers import pay_parts, shorthand
 from racos.node.peers.fragment_messages import AboutDescriptors, DescriptorReply, DescriptorRequest
 from racos.node.peers.fragment_messages import FragmentReply as FragmentReply
 from racos.node.peers.fragment_messages import FragmentRequest as FragmentRequest
+from racos.node.peers.fragment_messages import ParcelRequest as ParcelRequest
 from racos.node.peers.relay_messages import (
     TAG_BYTES,
     Declined,
@@ -83,6 +84,7 @@ class Hello(NamedTuple):
     runs: bool = True  # it may be asked for the fragments of several values at once
     repacks: bool = False  # these two: see racos.node.fragments.repacker
     lacks_room: bool = False
+    parcels: bool = True  # ParcelRequest
 
 
 class Behind(NamedTuple):
@@ -155,6 +157,7 @@ NodeMessage: TypeAlias = (
     Message
     | Chunk
     | FragmentRequest
+    | ParcelRequest
     | FragmentReply
     | AboutDescriptors
     | Behind
@@ -166,7 +169,8 @@ NodeMessage: TypeAlias = (
 
 
 OFTEN: Final = (State, Skip, ProbeReply)  # what nearly all messages are
-ABOUT_FRAGMENTS: Final = (FragmentRequest, FragmentReply)
+ABOUT_FRAGMENTS: Final = (FragmentRequest, FragmentReply)  # these share frames
+FOR_FRAGMENTS: Final = (FragmentRequest, ParcelRequest)
 
 
 def encode(messages: Iterable[NodeMessage | WholePay | HashReply]) -> tuple[bytes, list[Buffer]]:
@@ -278,6 +282,10 @@ def _add_fragment_request(frame: pb.Frame, request: FragmentRequest, _blobs: lis
     frame.fragment_requests.add(**request._asdict())
 
 
+def _add_parcel_request(frame: pb.Frame, request: ParcelRequest, _blobs: list[Buffer]) -> None:
+    frame.parcel_requests.add(**request._asdict())
+
+
 def _add_fragment_reply(frame: pb.Frame, reply: FragmentReply, blobs: list[Buffer]) -> None:
     held = sum(1 << index for index in reply.fragments)
     frame.fragment_replies.add(number=reply.number, held=held)
@@ -310,6 +318,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
     frame.hello.pause_micros, frame.hello.runs = hello.pause_micros, hello.runs
     frame.hello.repacks, frame.hello.lacks_room = hello.repacks, hello.lacks_room
+    frame.hello.parcels = hello.parcels
     frame.hello.SetInParent()
 
 
@@ -393,6 +402,7 @@ _ADD: dict[type, Callable[[pb.Frame, Any, list[Buffer]], None]] = {
     Pull: _add_pull,
     Chunk: _add_chunk,
     FragmentRequest: _add_fragment_request,
+    ParcelRequest: _add_parcel_request,
     FragmentReply: _add_fragment_reply,
     DescriptorRequest: _add_descriptor_request,
     DescriptorReply: _add_descriptor_reply,
@@ -559,6 +569,14 @@ def _fragment_requests(
     ]
 
 
+def _parcel_requests(
+    requests: Sequence[pb.ParcelRequest], _blobs: _Blobs, _total: int
+) -> list[ParcelRequest]:
+    if not all(0 < len(r.positions) == len(r.runs) for r in requests):
+        raise WireError("a parcel without a run for each position")
+    return [ParcelRequest(r.number, tuple(r.positions), tuple(r.runs), r.want) for r in requests]
+
+
 def _descriptor_requests(at: Sequence[int], _blobs: _Blobs, _total: int) -> list[DescriptorRequest]:
     return [DescriptorRequest(position) for position in at]
 
@@ -586,7 +604,7 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     knows = hello.compares, hello.shorthand, hello.accounts, hello.members, hello.grows
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
-    later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room
+    later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room, hello.parcels
     return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later)]
 
 
@@ -676,6 +694,7 @@ _READERS: dict[str, Callable[[Any, _Blobs, int], Sequence[NodeMessage]]] = {
     "notices": _notices,
     "noted": _noted,
     "fragment_requests": _fragment_requests,
+    "parcel_requests": _parcel_requests,
     "beat": _beat,
     "vow_requests": _vow_requests,
     "vow_replies": _vow_replies,
