@@ -15,8 +15,8 @@ from racos.mvcc.command import CodedValue, Range, RangeResult, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
-# While there are places, one part in so many more is fetched without: to take one costs about as
-# much as to fetch a small value.
+# While there are places, one part in so many more is fetched without: to take one is a sixth of
+# the cost of a get of a few KiB.
 _SPARE_SHARE = 32
 
 

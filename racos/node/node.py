@@ -67,6 +67,7 @@ from racos.node.fragments.gets import Gets, resolve
 from racos.node.fragments.healer import Healing
 from racos.node.fragments.order import ManyReaders
 from racos.node.fragments.placement import Placement, placement
+from racos.node.fragments.values import PARCEL_VALUE_BYTES_MAX
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
 from racos.node.integrity.comparison import Comparing
@@ -453,7 +454,7 @@ class Node:
     async def load(self, values: Sequence[CodedValue], *, background: bool = False) -> list[bytes]:
         """The values' bytes in order, verified. Raises Corrupt or RequestTimedOut. What is loaded
         in the background does not enter the cache."""
-        if len(values) == 1 and not background:
+        if len(values) == 1 and values[0].length <= PARCEL_VALUE_BYTES_MAX and not background:
             return [await self._gets.load(values[0])]
         found: dict[CodedValue, bytes] = {}
         for group in groups(values):

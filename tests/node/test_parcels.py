@@ -3,16 +3,20 @@
 import pytest
 
 from racos.errors import RequestTimedOut, ServerStopped, TooManyRequests
+from racos.mvcc.command import Put, Range
 from racos.node.fragments import values as fetching
 from racos.node.fragments.cache import ValueCache
 from racos.node.fragments.order import ManyReaders
 from racos.node.fragments.parcels import PARCEL_BYTES
+from racos.node.growth.recoder import Recoder
 from racos.node.peers import wire
 from racos.node.peers.fragment_messages import run_of
 from racos.storage.memdisk import MemFile
 from racos.storage.segment import segment_name
 from tests.node.batches import put_together, say, stored, without_caches
 from tests.node.cluster import Cluster
+from tests.node.growing import Growing
+from tests.node.test_growing import agreed
 from tests.node.test_healing import SHAPES, caught_up, is_clean
 from tests.node.test_scrubber import bad_sector, flip
 
@@ -356,3 +360,53 @@ def test_who_goes_on_in_a_drivers_place_loads_what_clients_wait_for():
     cluster.run(0.02)
     assert healed == [error]
     assert waited == [{kv.value: values[kv.key] for kv in stored(cluster)}]
+
+
+@pytest.mark.parametrize("lane", range(3))
+def test_damage_that_a_parcel_has_met_is_named_and_healed_whoever_is_asked_afterwards(lane):
+    cluster, values = filled()
+    for prefix in (b"l", b"m"):  # each batch is asked of another member first
+        values |= put_together(cluster, COUNT, prefix)
+    cluster.run(0.2)
+    for first in range(0, 3 * COUNT, COUNT):
+        kvs = stored(cluster)[first : first + COUNT]
+        load(cluster, kvs)
+        if lane in (1, cluster.asked[-1][0]):
+            break
+    place = cluster.driver(lane).catalog.held_places()[first + 7][2]
+    flip(cluster, lane, segment_name(place.segment), place.offset)
+    assert load(cluster, kvs, background=False) == {kv.key: values[kv.key] for kv in kvs}
+    named = {line.split(" ", 3)[3].split(":")[0] for line in cluster.reports if "from_lane" in line}
+    assert named == {f"value=7 fragment={lane} from_lane={lane}"}
+    cluster.run(1.0)
+    assert cluster.driver(lane).healer.statistics().healed == 1
+
+
+def test_healing_waits_for_a_client_s_parcel():
+    cluster, _ = filled()
+    driver, kvs = cluster.driver(1), stored(cluster)
+    driver.catalog.drop_fragment(driver.catalog.held_places()[0][0], 1)
+    driver.healer.limits = driver.healer.limits._replace(yield_seconds=float("inf"))
+    driver.healer._started_at = cluster.now
+    cluster.pause(0)
+    begin(cluster, kvs[:5], background=False)
+    cluster.run(0.2)
+    assert set(cluster.lengths) == {5}
+
+
+def test_values_of_two_generations_are_in_different_parcels(monkeypatch):
+    monkeypatch.setattr(Recoder, "tick", lambda *_: None)
+    cluster, values = Growing(), [bytes([number]) * 3000 for number in range(10)]
+    for number, value in enumerate(values):
+        if number == 5:
+            members = 1, cluster.add(1), cluster.add(1)
+            assert cluster.run(5.0, agreed(cluster, *members))
+        cluster.do(1, Put(b"k%d" % number, value))
+    cluster.run(0.5)
+    monkeypatch.delattr(fetching.Values, "load")
+    for driver in map(cluster.driver, members):
+        driver.values.cache, loaded = ValueCache(0), {}
+        coded = [kv.value for kv in driver.store.range(Range(b"k", b"l")).kvs]
+        driver.load(coded, loaded.update)
+        cluster.run(0.05)
+        assert list(map(loaded.get, coded)) == values

@@ -5,7 +5,7 @@ so the joined fragments of a parcel's values are decoded like those of one long 
 follow each other in a batch are a run: their fragments take one read of the log.
 
 A parcel knows the usual course only. If anything is damaged, lacking or late, its values are loaded
-singly (`racos.node.fragments.values`), which finds out what is wrong.
+singly (`racos.node.fragments.values`).
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import accumulate, pairwise
 from operator import attrgetter
 from typing import Final, Protocol, TypeAlias
 
@@ -48,6 +49,9 @@ class Owner(Protocol):
     def remember(self, loaded: Loaded) -> None:
         """A client has read these."""
 
+    def examine(self, value: CodedValue, fragments: Found, sources: dict[int, int]) -> None:
+        """Some of them may be damaged."""
+
 
 @dataclass(slots=True)
 class _Parcel:
@@ -67,6 +71,7 @@ class _Fetch:
     unasked: int  # bit set of the peers that were not asked for whatever they have
     answering: int = 0  # bit set of peers, and of this replica for its disk
     have: Found = field(default_factory=dict)
+    sources: dict[int, int] = field(default_factory=dict)  # who had each of them
 
 
 class Parcels:
@@ -201,6 +206,7 @@ class Parcels:
         fetch.answering &= ~(1 << source)
         codec = fetch.parcel.codec
         fetch.have |= {index: data for index, data in found.items() if index < codec.total}
+        fetch.sources |= dict.fromkeys(found, source)
         if len(fetch.have) >= codec.data:
             self._finish(fetch)
         elif not fetch.answering:
@@ -218,6 +224,7 @@ class Parcels:
         try:
             loaded = _put_together(fetch.parcel.codec, fetch.parcel.values, fetch.have)
         except BadFragment:
+            self._name_damage(fetch)
             self._set_apart(fetch)
             return
         if not fetch.background:
@@ -225,6 +232,15 @@ class Parcels:
         for values, order in self._end(fetch):
             is_all = len(values) == len(loaded)
             order.readers.take(loaded if is_all else {value: loaded[value] for value in values})
+
+    def _name_damage(self, fetch: _Fetch) -> None:
+        """Singly the values may be asked of others, and then nobody would find it."""
+        codec, values = fetch.parcel.codec, fetch.parcel.values
+        ends = [0, *accumulate([codec.fragment_size(value.length) for value in values])]
+        whole = {index: data for index, data in fetch.have.items() if len(data) == ends[-1]}
+        for value, (start, end) in zip(values, pairwise(ends), strict=True):
+            parts: Found = {index: data[start:end] for index, data in whole.items()}
+            self._owner.examine(value, parts, fetch.sources)
 
     def _set_apart(self, fetch: _Fetch) -> None:
         for values, order in self._end(fetch):

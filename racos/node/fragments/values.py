@@ -44,7 +44,7 @@ FETCHES_MAX = 10_000  # then readers are refused
 # Of what a client waits for. An event's two values, and long ones, are better asked of their
 # writer, who may have them whole in memory.
 _PARCEL_VALUES_MIN = 3
-_PARCEL_VALUE_BYTES_MAX = 32 << 10
+PARCEL_VALUE_BYTES_MAX = 32 << 10
 
 
 class TooFewFragments(RequestTimedOut):
@@ -376,6 +376,12 @@ class Values:
                 del fetch.have[index]
         return found
 
+    def examine(self, value: CodedValue, fragments: Found, sources: dict[int, int]) -> None:
+        """Name those that are damaged, and have them healed. `sources`: who had each."""
+        fetch = _Fetch(0, value, self.now)  # nobody waits for answers with that number
+        fetch.have, fetch.sources = fragments, sources
+        self._drop_damaged(fetch)
+
     def _end(self, fetch: _Fetch, outcome: bytes | Exception) -> None:
         value = fetch.value
         del self._fetches[fetch.number]
@@ -553,7 +559,7 @@ class Values:
         if not order.is_admitted or len(values) < (2 if order.background else _PARCEL_VALUES_MIN):
             self.load_singly(values, order)
             return
-        longest = inf if order.background else _PARCEL_VALUE_BYTES_MAX
+        longest = inf if order.background else PARCEL_VALUE_BYTES_MAX
         single: list[CodedValue] = []
         together: list[CodedValue] = []
         for value in values:
