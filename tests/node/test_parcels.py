@@ -410,3 +410,38 @@ def test_values_of_two_generations_are_in_different_parcels(monkeypatch):
         driver.load(coded, loaded.update)
         cluster.run(0.05)
         assert list(map(loaded.get, coded)) == values
+
+
+def test_a_learner_is_given_parcels_too(monkeypatch):
+    cluster, values = Growing(), [bytes([number]) * 3000 for number in range(5)]
+    learner = cluster.add(1, wants_vote=False)
+    cluster.run(2.0)
+    for value in values:
+        cluster.do(1, Put(b"k" + value[:1], value))
+    cluster.run(1.0)
+    monkeypatch.delattr(fetching.Values, "load")
+    driver, loaded = cluster.driver(learner), {}
+    coded = [kv.value for kv in driver.store.range(Range(b"k", b"l")).kvs]
+    driver.load(coded, loaded.update)
+    cluster.run(0.05)
+    assert list(map(loaded.get, coded)) == values
+
+
+def test_an_answer_of_another_length_is_not_taken_for_damage():
+    """It may be for the driver before, which counted its questions alike."""
+    cluster, values = filled()
+    outcomes = begin(cluster, stored(cluster))
+    _, peer, header, blobs = cluster.flight.pop()
+    (request,) = wire.decode(header, blobs, 3)
+    cluster.driver(1).values.reply(peer, wire.FragmentReply(request.number, {peer: b"x"}))
+    cluster.run(0.02)
+    assert sorted(outcomes[0].values()) == sorted(values.values())
+    assert not cluster.reports
+
+
+def test_others_stand_in_for_who_cannot_read_a_part(monkeypatch):
+    cluster, values = filled()
+    bad_sector(monkeypatch, cluster, 1, cluster.driver(1).catalog.held_places()[4][2])
+    kvs = stored(cluster)[::2]
+    assert load(cluster, kvs) == {kv.key: values[kv.key] for kv in kvs}
+    assert set(cluster.lengths) == {len(kvs)}
