@@ -349,7 +349,7 @@ class Driver:
                 self.wake_at = due
                 return
             ahead = sum([each.size for each in self._in_flight.values()]) if self._in_flight else 0
-            if ahead and self.batcher.throttle.is_full(ahead):
+            if ahead and self._has_enough_in_flight(ahead):
                 return
             proposal = self.batcher.next(now)
             if proposal is None:
@@ -361,6 +361,11 @@ class Driver:
             for digest, data in self._encoder.coded(proposal.prepared):
                 self.values.cache.put(digest, data)  # for readers here, and `Values.serve`
             self._in_flight[position] = proposal._replace(since=now, ahead=ahead)
+
+    def _has_enough_in_flight(self, size: int) -> bool:
+        """For the processors, or for the network."""
+        coded = sum([len(each.prepared.values) for each in self._in_flight.values()])
+        return coded >= self.batcher.limits.coded_in_flight or self.batcher.throttle.is_full(size)
 
     def _due(self, now: float) -> float:
         """When to propose what waits."""
@@ -822,7 +827,8 @@ class Driver:
         self.replica.tick(now)
         ahead = max(self.replica.peers.frontiers) - self._frontier
         self.batcher.follow(ahead // self.quorum.total)
-        self.values.tick(now)
+        with self._outbound.bundling() if self.values.active else nullcontext():
+            self.values.tick(now)
         if self.silence is not None:
             self.silence.tick(now)
         self.guests.tick(now)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from racos.mvcc.command import Compact, DeleteRange, Put
+from racos.mvcc.command import Compact, DeleteRange, Put, Txn
 from racos.node.integrity import scrubber
 from racos.node.log import cleaner
 from racos.storage.log import Scan
@@ -88,3 +88,18 @@ def test_a_log_of_small_records_is_gone_through_in_a_share_of_the_time(monkeypat
             break
     assert sum(turns) / (cluster.now - begun) == pytest.approx(share, rel=0.15)
     assert max(turns) < 0.007
+
+
+@pytest.mark.parametrize(
+    ("count", "size", "batches"), [(300, 300, 1), (128, 300, 2), (50, 300, 4), (300, 10, 4)]
+)
+def test_a_member_has_few_coded_values_in_flight_and_the_others_follow(count, size, batches):
+    cluster = Cluster(3, 1, 2)
+    cluster.run(0.1)
+    txn, outcomes = Txn(success=tuple(Put(b"%d" % key, bytes(size)) for key in range(count))), []
+    for _ in range(6):
+        outcomes.append(cluster.submit(0, txn))
+        cluster.driver(0).turn()
+    assert len(cluster.driver(0).batcher) == 6 - batches
+    cluster.run(0.1)
+    assert [outcome.get().revision for outcome in outcomes] == list(range(2, 8))

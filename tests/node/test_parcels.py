@@ -445,3 +445,12 @@ def test_others_stand_in_for_who_cannot_read_a_part(monkeypatch):
     kvs = stored(cluster)[::2]
     assert load(cluster, kvs) == {kv.key: values[kv.key] for kv in kvs}
     assert set(cluster.lengths) == {len(kvs)}
+
+
+def test_questions_for_values_that_are_late_share_frames():
+    cluster, _ = filled()
+    for lane in (0, 2):
+        cluster.pause(lane)
+    begin(cluster, stored(cluster))
+    cluster.run(1.0)
+    assert len(cluster.asked) > 10 * cluster.frames

@@ -87,6 +87,10 @@ class Limits(NamedTuple):
     waiting_bytes: int = 256 << 20
     request_seconds: float = 7.0  # etcd: 5 s + 2 election timeouts
     patience: Patience = Patience()
+    # With so many coded values in flight no further batch begins. Each costs several small puts.
+    # Members that are silent while they work on thousands suspect each other, and then have to
+    # widen and rebuild them as well.
+    coded_in_flight: int = 256
 
     def under_way_bytes(self, request_bytes: int) -> int:
         """What the own batches may come to at a time, if requests have up to that size."""
