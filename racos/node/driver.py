@@ -362,16 +362,16 @@ class Driver:
                 self.values.cache.put(digest, data)  # for readers here, and `Values.serve`
             self._in_flight[position] = proposal._replace(since=now, ahead=ahead)
 
-    def _has_enough_in_flight(self, size: int) -> bool:
-        """For the processors, or for the network."""
-        coded = sum([len(each.prepared.values) for each in self._in_flight.values()])
-        return coded >= self.batcher.limits.coded_in_flight or self.batcher.throttle.is_full(size)
-
     def _due(self, now: float) -> float:
         """When to propose what waits."""
         if self.relay is not None:
             return now  # it has no part in rounds
         return self.batcher.due(now, self._frontier // self.quorum.total)
+
+    def _has_enough_in_flight(self, size: int) -> bool:
+        """For the processors, or for the network."""
+        coded = sum([len(each.prepared.values) for each in self._in_flight.values()])
+        return coded >= self.batcher.limits.coded_in_flight or self.batcher.throttle.is_full(size)
 
     def _append(self, effects: Effects, now: float) -> None:
         """Put records into the log's queue."""
