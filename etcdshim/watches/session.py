@@ -80,7 +80,7 @@ class WatchSession:
         self._next_id = 0
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
-        self._loads_ahead = True
+        self._one_by_one = 0  # so many more answers are loaded each by itself
         self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
         self._room.set()
@@ -300,7 +300,9 @@ class WatchSession:
     async def _send(self, entry: _Entry, size: int) -> None:
         """Send the outbox's first entry; it leaves the outbox only when it was sent."""
         if isinstance(entry, Answer):
-            if len(self._outbox) > 1 and self._loads_ahead and entry.missing():
+            if self._one_by_one:
+                self._one_by_one -= 1
+            elif len(self._outbox) > 1 and entry.missing():
                 await self._load_ahead()
             try:
                 messages = await entry.encode(self._backend)
@@ -329,7 +331,7 @@ class WatchSession:
         try:
             await encode_all([form for each in answers for form in each.missing()], self._backend)
         except BackendFailure:
-            self._loads_ahead = False  # the events before that value are still to be sent
+            self._one_by_one = len(answers) - 1  # the events before that value are still sent
         if is_much:
             await admission.wait()
 

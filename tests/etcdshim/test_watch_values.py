@@ -85,3 +85,19 @@ async def test_streams_with_many_such_events_take_turns(monkeypatch):
             sent.add(sum(client.stream.answers.qsize() for client in clients) / 30)
             await asyncio.sleep(0)
     assert asked == sent == set(range(6))
+
+
+async def test_after_a_failure_that_passes_they_are_loaded_together_again():
+    server = served()
+
+    async def fail_once(_wanted):
+        del server.backend.load
+        raise RequestTimedOut
+
+    server.backend.load = fail_once
+    async with server.watch() as client:
+        await client.create(key=b"k")
+        for _ in range(2):
+            values = put(server, 3)
+            assert [event.kv.value for event in await events(client, 3)] == values
+    assert list(map(len, server.backend.held)) == [1, 1, 1, 3]
