@@ -41,8 +41,9 @@ class File(Readable, Protocol):
     def write(self, data: Buffer, offset: int) -> None:
         """Write all of `data`, in no order with other writes and not durable before a sync."""
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Write all buffers one after the other; what they cover is durable on return."""
+    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:
+        """Write all buffers one after the other; what they cover is durable on return. `keep`:
+        in the page cache, however long they are."""
 
     def truncate(self, size: int) -> None: ...
 
@@ -169,7 +170,7 @@ class OsFile:
     """An open descriptor. All calls release the GIL while the kernel works.
 
     With a `direct` writer, writes of DIRECT_BYTES_MIN or more that are synced go past the page
-    cache.
+    cache, unless they are to be kept there.
     """
 
     __slots__ = ("_direct", "_fd", "_last_block")
@@ -211,14 +212,14 @@ class OsFile:
         self._last_block = _NO_BLOCK
         write_all(self._fd, [data], offset)
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
+    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:
         # The usual case is one call that writes and syncs: each return from the kernel has to wait
         # for the GIL again, so a second call can cost more than the sync itself.
         wanted = sum(map(len, buffers))
         (place, block), self._last_block = self._last_block, _NO_BLOCK
         if place != offset - offset % BLOCK_BYTES:
             block = b""
-        if wanted >= DIRECT_BYTES_MIN and self._write_direct(buffers, offset, block):
+        if wanted >= DIRECT_BYTES_MIN and not keep and self._write_direct(buffers, offset, block):
             os.fdatasync(self._fd)
             return
         if block:

@@ -17,6 +17,8 @@ and that nothing in it is referred to.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from racos.buffers import Buffer
@@ -380,20 +382,23 @@ class Log:
     def elsewhere(self, place: Place) -> Callable[[], bytes | None]:
         """Reads the bytes at `place`, which are durable, in any thread; None if that fails: the
         segment may have gone meanwhile."""
-        disk, name = self._disk, segment_name(place.segment)
+        return partial(self._read_elsewhere, place)
 
-        def read() -> bytes | None:
+    def _read_elsewhere(self, place: Place) -> bytes | None:
+        segment, offset, length = place
+        data = b""
+        # To open the file costs as much as the read. But the log's thread may close its own at any
+        # moment, and the descriptor become another file's: it always leaves `_files` before that.
+        if (file := self._files.get(segment)) is not None:
+            with suppress(OSError):
+                data = file.read(offset, length)
+        if file is None or self._files.get(segment) is not file:
             try:
-                file = disk.open(name)
-                try:
-                    data = file.read(place.offset, place.length)
-                finally:
-                    file.close()
+                with closing(self._disk.open(segment_name(segment))) as own:
+                    data = own.read(offset, length)
             except OSError:
                 return None
-            return data if len(data) == place.length else None
-
-        return read
+        return data if len(data) == length else None
 
     def name(self, segment: int) -> str:
         """How to name a segment to a person."""
@@ -413,9 +418,8 @@ class Log:
     def close(self) -> None:
         """Close the files. What is queued is dropped: it was promised to nobody."""
         assert self._flight is None or self._flight.has_ended, "a commit is running"
-        for file in self._files.values():
-            file.close()
-        self._files.clear()
+        while self._files:
+            self._files.popitem()[1].close()
         if self._mark is not None:
             self._mark.close()
 

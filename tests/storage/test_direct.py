@@ -234,3 +234,32 @@ def test_a_large_commit_of_the_log_is_one_write_and_no_read(tmp_path, monkeypatc
     log, entries = open_log(OsDisk(tmp_path / "log"))
     assert [log.read(entry.blob_places[0]) for entry in entries] == blobs
     log.close()
+
+
+@pytest.mark.parametrize(
+    ("sizes", "is_direct"),
+    [
+        ([2048] * 100, False),
+        ([8192] * 20 + [100_000], False),
+        ([11_000] * 20, True),
+        ([100] * 500 + [100_000], True),
+    ],
+    ids=["short", "mostly short", "long", "mostly long"],
+)
+def test_short_blobs_stay_in_the_cache_however_many_they_are(
+    tmp_path, monkeypatch, sizes, is_direct
+):
+    opened(tmp_path / "a")[0].close()
+    tally = Tally()
+    monkeypatch.setattr("racos.storage.disk.DirectWriter", lambda: tally)
+    log, _ = open_log(OsDisk(tmp_path / "log"))
+    blobs = list(map(random.Random(1).randbytes, sizes))
+    written = [[b"l" * LARGE], blobs, [b"m" * LARGE]]  # it shares a block with each
+    for each in written:
+        log.append(1, b"header", each)
+        commit(log)
+    log.close()
+    assert tally.done == 2 + is_direct
+    log, records = open_log(OsDisk(tmp_path / "log"))
+    assert [list(map(log.read, record.blob_places)) for record in records] == written
+    log.close()

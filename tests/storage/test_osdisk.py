@@ -12,6 +12,7 @@ import pytest
 
 from racos.storage.disk import Buffer, OsDisk, OsFile
 from racos.storage.log import Log
+from tests.storage.test_log import commit
 
 
 def open_log(path: Path) -> Log:
@@ -119,3 +120,41 @@ def test_reading_at_once_gives_the_bytes_or_nothing(tmp_path: Path) -> None:
     assert file.read_now(100, 5000) in (None, content[100:5100])
     assert file.read(100, 5000) == content[100:5100]
     file.close()
+
+
+def with_a_blob(path):
+    """A log, and the blob's place in a segment that is not the last one."""
+    log = open_log(path)
+    list(log.replay())
+    (place,) = log.append(1, b"header", [b"blob"]).blobs
+    log.end_segment()
+    log.append(1, b"header")
+    commit(log)
+    return log, place
+
+
+def test_other_threads_read_the_files_that_are_open(tmp_path, monkeypatch):
+    log, place = with_a_blob(tmp_path)
+    monkeypatch.delattr(OsDisk, "open")
+    assert log.elsewhere(place)() == b"blob"
+    assert log.elsewhere(place._replace(length=1 << 20))() is None
+    log.close()
+
+
+@pytest.mark.parametrize("is_reused", [False, True])
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_file_that_is_closed_under_them_gives_nothing_of_another(
+    tmp_path, monkeypatch, is_reused, is_removed
+):
+    log, place = with_a_blob(tmp_path)
+
+    def late(fd, length, offset):
+        monkeypatch.undo()
+        if is_removed:
+            log.remove([place.segment])
+            commit(log)
+        log.close()
+        return bytes(length) if is_reused else os.pread(fd, length, offset)
+
+    monkeypatch.setattr(os, "pread", late)
+    assert log.elsewhere(place)() == (None if is_removed else b"blob")
