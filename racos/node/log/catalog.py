@@ -24,6 +24,7 @@ from racos.node.growth.kept import read_kept
 from racos.node.log import entries
 from racos.node.log.dropped import Dropped
 from racos.node.log.entries import Entry, Places
+from racos.node.log.entry_cache import EntryCache
 from racos.node.log.history import Past
 from racos.node.log.records import LogReader, NotNow, Unreadable
 from racos.storage.log import Log, Place
@@ -57,6 +58,7 @@ class Catalog:
         "_seen",
         "_shelf",
         "_total",
+        "_wanted",
         "damaged",
         "dead",
         "dirty",
@@ -85,6 +87,7 @@ class Catalog:
         self._first, self._total = self.generations.newest.first, self.generations.newest.total
         self._grace_seconds = grace_seconds
         self._shelf = shelf
+        self._wanted = EntryCache(shelf)
         self._open: dict[int, Entry] = {}  # not applied yet, or not known to be
         # Decided, but not applied by the index's last step: (place in the order, position).
         self._decided: deque[tuple[int, int]] = deque()
@@ -197,6 +200,7 @@ class Catalog:
 
     def _die(self, position: int, entry: Entry, cause: int) -> None:
         self._shelf.delete(entries.key_of(position))
+        self._wanted.forget(position)
         self.dirty = True
         self._dying[position] = _Dying(entry, self.now + self._grace_seconds, cause)
         for place in entry.spans():
@@ -257,7 +261,7 @@ class Catalog:
             want &= ~self._dropped.withheld(position, value_index, self.now)
         entry = self._in_memory(position)
         if entry is None:
-            data = self._shelf.get(entries.key_of(position))
+            data = self._wanted.get(position)
             return {} if data is None else entries.places_of_value(data, value_index, want)
         return {
             index: places[value_index]
@@ -271,7 +275,7 @@ class Catalog:
             return None
         entry = self._in_memory(position)
         if entry is None:
-            data = self._shelf.get(entries.key_of(position))
+            data = self._wanted.get(position)
             return None if data is None else entries.place_of_run(data, run, index)
         places = entry.fragments.get(index)
         return places.of_run(run) if places and run.stop <= len(places) else None
@@ -495,6 +499,7 @@ class Catalog:
 
     def _write(self, position: int, entry: Entry) -> None:
         self._shelf.put(entries.key_of(position), entries.encode(entry))
+        self._wanted.forget(position)
         self.dirty = True
 
     def _count(self, position: int, entry: Entry, sign: int) -> None:
