@@ -177,6 +177,9 @@ class Backend(Protocol):
         Unavailable. What is loaded in the background does not crowd out what clients read.
         """
 
+    def fetch(self, value: CodedValue, done: Callable[[bytes | Exception], None], /) -> None:
+        """As `load`, of one value: `done` is called once, and not before this has returned."""
+
     def view(self) -> View:
         """Everything as it is here now, to be read while writes go on. Close it."""
 

@@ -72,6 +72,7 @@ class MemoryBackend:
         self._inline_limit = inline_limit
         self._quota_bytes = quota_bytes
         self._values: dict[bytes, bytes] = {}  # digest -> bytes of the coded values
+        self._fetches: set[asyncio.Task[None]] = set()
         self._written_bytes = 0
         self._applied = 1
         self._closed = False
@@ -204,6 +205,19 @@ class MemoryBackend:
     ) -> list[bytes]:
         await asyncio.sleep(0)  # as a real fetch: others run in between
         return [self._values[value.digest] for value in values]
+
+    def fetch(self, value: CodedValue, done: Callable[[bytes | Exception], None]) -> None:
+        async def tell() -> None:
+            try:
+                (data,) = await self.load((value,))
+            except Exception as failure:  # it is the caller's to say what failed
+                done(failure)
+            else:
+                done(data)
+
+        task = asyncio.create_task(tell())
+        self._fetches.add(task)
+        task.add_done_callback(self._fetches.discard)
 
     def view(self) -> View:
         return self._store.view()

@@ -120,6 +120,7 @@ class NodeBackend:
         self.leases: Callable[[], Sequence[int]] = node.leases
         self.new_lease_id: Callable[[], int] = node.new_lease_id
         self.cached: Callable[[CodedValue], bytes | None] = node.cached
+        self.fetch: Callable[[CodedValue, Callable[[bytes | Exception], None]], None] = node.fetch
         self.has_room: Callable[[int], bool] = node.has_room
         self.fits: Callable[[int], bool] = node.fits
         self.view: Callable[[], View] = node.view

@@ -24,11 +24,11 @@ from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.rpc.burst import Burst
+from etcdshim.rpc.burst import Answers, Burst
 from etcdshim.rpc.call import Call
-from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, UnaryCall
+from etcdshim.rpc.unary import JOINED_BYTES_MAX, Answer, Answerer, Answering, UnaryCall
 from etcdshim.rpc.wire import frame, frame_head, pack_prefix
-from racos.mvcc.command import KeyValue, Range, RangeResult, Txn, TxnResult
+from racos.mvcc.command import CodedValue, KeyValue, Range, RangeResult, Txn, TxnResult
 from racos.mvcc.encoding import decode_record
 from racos.mvcc.listing import Listing
 from racos.mvcc.txn_bytes import ONLY_KEY
@@ -157,7 +157,7 @@ class PlainReads:
 
     # -- once all that a call must see is applied here ---------------------------------------------
 
-    def _answer_keys(self, burst: Burst, _outcome: None) -> Sequence[Answer | None]:
+    def _answer_keys(self, burst: Burst, _outcome: None) -> Answers:
         keys = burst.messages
         if not self._may_read(map(_get_of, keys), burst):
             return [None] * burst.count
@@ -166,12 +166,12 @@ class PlainReads:
         missing = frame(header)
         found = messages(keys, records, self._backend.cached)
         start, around = header + KVS_TAG, len(header) + len(KVS_TAG) + len(_ONE_KEY)
-        answers: list[Answer | None] = []
+        answers: list[Answer | Answerer] = []
         for key, record, message in zip(keys, records, found, strict=True):
             if record is None:
                 answers.append(missing)
             elif message is None:
-                answers.append(self._at_hand(header, decode_record(key, record)))
+                answers.append(self._got(header, decode_record(key, record)))
             else:
                 length = SHORT[len(message)]
                 prefix = pack_prefix(around + len(length) + len(message))
@@ -182,18 +182,26 @@ class PlainReads:
         """Whether that is known here."""
         return not self._gate.accounts.enabled or self._access.vouch(reads, call) is not None
 
-    def _at_hand(self, header: bytes, kv: KeyValue) -> Answer | None:
-        """The answer to a get, unless its value is to be fetched."""
+    def _got(self, header: bytes, kv: KeyValue, command: Range | None = None) -> Answer | Answerer:
+        """The answer to a get, unless its value is to be fetched. No `command`: just the key."""
         value = kv.value if isinstance(kv.value, bytes) else self._backend.cached(kv.value)
-        return None if value is None else _found(header, kv, value)
+        if value is None:
+            return partial(self._wait_for_value, header, kv, command)
+        return _found(header, kv, value)
 
-    def _answer_key(self, call: UnaryCall, outcome: Any) -> Answer | Coroutine[Any, Any, Answer]:
+    def _wait_for_value(
+        self, header: bytes, kv: KeyValue, command: Range | None, call: UnaryCall, _outcome: None
+    ) -> Answering:
+        if not self._kv.fetches.begin(cast("CodedValue", kv.value), call):
+            return self._fetch(command or _get_of(kv.key), call)
+        call.answer = partial(_fetched, header, kv)
+        return None
+
+    def _answer_key(self, call: UnaryCall, outcome: Any) -> Answering:
         """Its message is the key."""
         return self._answer(_get_of(call.message), call, outcome)
 
-    def _answer(
-        self, command: Range, call: UnaryCall, outcome: Any
-    ) -> Answer | Coroutine[Any, Any, Answer]:
+    def _answer(self, command: Range, call: UnaryCall, outcome: Any) -> Answering:
         if outcome is not None:
             raise failure_of(outcome)
         try:
@@ -201,12 +209,12 @@ class PlainReads:
             answer = None if result is None else self._written(command, result, call)
         except BackendFailure as failure:
             raise translate(failure) from failure
-        return self._later(command, call, result) if answer is None else answer
+        if answer is None:
+            return self._later(command, call, result)
+        return answer(call, None) if callable(answer) else answer
 
-    def _answer_all(
-        self, commands: Sequence[Range], burst: Burst, _outcome: None
-    ) -> Sequence[Answer | None]:
-        answers: list[Answer | None] = []
+    def _answer_all(self, commands: Sequence[Range], burst: Burst, _outcome: None) -> Answers:
+        answers: list[Answer | Answerer | None] = []
         for command in commands:
             result = self._read(command, burst)
             answers.append(None if result is None else self._written(command, result, burst))
@@ -225,13 +233,13 @@ class PlainReads:
             return None
         return self._backend.range(command)
 
-    def _written(self, command: Range, result: RangeResult, call: Call) -> Answer | None:
-        """None if it takes a wait."""
+    def _written(self, command: Range, result: RangeResult, call: Call) -> Answer | Answerer | None:
+        """None of a list that takes a wait."""
         header = self._headers.encoded(result.revision)
         if not result.kvs:
             return _none(header, result)
         if not command.range_end:
-            return self._at_hand(header, result.kvs[0])
+            return self._got(header, result.kvs[0], command)
         listed = self._listed(result, call)
         return listed and _framed(header, *listed)
 
@@ -346,6 +354,12 @@ def _found(header: bytes, kv: KeyValue, value: bytes) -> Answer:
     kv_bytes = len(before) + len(value) + len(after)
     start = b"".join((header, KVS_TAG, varint(kv_bytes), before))
     return _framed(start, value, after + _ONE_KEY)
+
+
+def _fetched(header: bytes, kv: KeyValue, _call: UnaryCall, outcome: Any) -> Answer:
+    if not isinstance(outcome, bytes):
+        raise failure_of(outcome)
+    return _found(header, kv, outcome)
 
 
 def _framed(start: bytes, body: bytes, end: bytes) -> Answer:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import partial
 from types import MappingProxyType
 
 from etcdshim.accounts.access import Access
@@ -10,13 +11,13 @@ from etcdshim.api.convert import Loaded, coded_values
 from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
+from etcdshim.rpc.unary import UnaryCall
 from etcdshim.waiting import Bounds
 from racos.mvcc.command import CodedValue, Range, RangeResult, Result
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
-# While there are places, one part in so many more is fetched without: to take one is a sixth of
-# the cost of a get of a few KiB.
+# While there are places, one part in so many more is fetched without one, and without a coroutine.
 _SPARE_SHARE = 32
 
 
@@ -61,6 +62,19 @@ class Fetches:
     def waiting(self) -> int:
         return self._places.waiting
 
+    def begin(self, value: CodedValue, call: UnaryCall) -> bool:
+        """Whether the call waits in the backend now, for these bytes. Else it is to `get` them."""
+        if value.length >= self._spare_bytes or not self._places.is_free(call):
+            return False
+        self._backend.fetch(value, partial(self._end, value.length, call))
+        self._spare_bytes -= value.length
+        return True
+
+    def _end(self, size: int, call: UnaryCall, outcome: bytes | Exception) -> None:
+        self._spare_bytes += size
+        if not call.done():
+            call.set_result(outcome)
+
     async def get(
         self, command: Range, result: RangeResult, call: Call
     ) -> tuple[RangeResult, Loaded]:
@@ -72,12 +86,6 @@ class Fetches:
         if (found := self._backend.cached(value)) is not None:
             return result, {value: found}
         waits = not self._places.is_free(call)
-        if not waits and value.length < self._spare_bytes:
-            self._spare_bytes -= value.length
-            try:
-                return result, {value: (await self._backend.load((value,)))[0]}
-            finally:
-                self._spare_bytes += value.length
         async with self._places.take(call, value.length):
             if not waits:
                 return result, {value: (await self._backend.load((value,)))[0]}

@@ -8,12 +8,12 @@ its calls apart: from there on each is the `UnaryCall` that it would have been.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from etcdshim.rpc.call import Call
-from etcdshim.rpc.unary import Answer, UnaryCall, UnaryCalls
+from etcdshim.rpc.unary import Answer, Answerer, UnaryCall, UnaryCalls
 from etcdshim.rpc.wire import PREFIX_BYTES, GrpcError, pack_prefix, parse_timeout
 
 if TYPE_CHECKING:
@@ -21,16 +21,17 @@ if TYPE_CHECKING:
     from etcdshim.http2.head import Head
 
 CALLS_MIN: Final = 3  # fewer are served sooner one by one
+Answers: TypeAlias = Sequence[Answer | Answerer | None]
 
 
 class Burst(Call):
     """To a service it is a call with many messages; to the backend, who waits for all of them."""
 
     # Set by the service that takes it. The framed answers for what the backend says, if that is no
-    # exception; None for those that take more.
-    answers: Callable[[Burst, Any], Sequence[Answer | None]]
+    # exception; for those that take more None, or an `answer` of their own.
+    answers: Callable[[Burst, Any], Answers]
     # For calls that are apart: their `answer`, and what a result means for that at a place.
-    answer: Callable[[UnaryCall, Any], Answer | Coroutine[Any, Any, Answer]]
+    answer: Answerer
     share: Callable[[Any, int], Any]
 
     is_whole = True  # no call was set apart
@@ -92,18 +93,20 @@ class Burst(Call):
         self._end()
         self._is_over = True
         if (durations := self._calls.durations) is not None:
-            answered = self.count - answers.count(None)
+            answered = self.count - answers.count(None) - sum(map(callable, answers))
             durations(self.path, perf_counter() - self._all_timed_from, answered)
         if set(map(type, answers)) == {bytes}:
             self._connection.answer_all(self._streams, cast("Sequence[bytes]", answers))
             return
         for place, answer in enumerate(answers):
-            if answer is None:
-                self._set_apart(place).set_result(self.share(result, place))
-            elif isinstance(answer, bytes):
+            if isinstance(answer, bytes):
                 self._connection.answer(self._streams[place], answer)
-            else:
+            elif isinstance(answer, list):
                 self._connection.answer_in_parts(self._streams[place], answer)
+            else:
+                call = self._set_apart(place)
+                call.answer = answer or self.answer
+                call.set_result(self.share(result, place))
 
     def set_exception(self, error: Exception, /) -> None:
         calls = self.apart()
@@ -112,7 +115,7 @@ class Burst(Call):
             if not call.done():
                 call.set_exception(error)
 
-    def _answers(self, result: Any) -> Sequence[Answer | None] | None:
+    def _answers(self, result: Any) -> Answers | None:
         try:
             return self.answers(self, result)
         except Exception:  # each call will meet with it again, and has the words for it

@@ -37,6 +37,9 @@ if TYPE_CHECKING:
 
 JOINED_BYTES_MAX = 64 * 1024  # of an answer; a longer one is sent in parts, without a copy
 Answer: TypeAlias = bytes | list[bytes]  # framed; a long one in parts
+# Or a coroutine that makes it; or None, if the call was given to the backend once more.
+Answering: TypeAlias = Answer | Coroutine[Any, Any, Answer] | None
+Answerer: TypeAlias = Callable[["UnaryCall", Any], Answering]
 PARSE_ERROR = "grpc: error unmarshalling request"
 NO_REQUEST = "cardinality violation: received no request message from non-client-streaming RPC"
 TWO_REQUESTS = (
@@ -67,8 +70,8 @@ class UnaryCall(Call):
     """
 
     # Makes a framed answer of the call and what the backend says: a result, or an exception, which
-    # is to be raised. Or a coroutine that does, if that takes more.
-    answer: Callable[[UnaryCall, Any], Answer | Coroutine[Any, Any, Answer]]
+    # is to be raised.
+    answer: Answerer
     message = b""  # that was received, if it was sent as usual; a large one is in parts:
     rest: Sequence[bytes] = ()  # what follows
 
@@ -159,6 +162,9 @@ class UnaryCall(Call):
                 self._connection.answer(self._stream, answer)
             elif isinstance(answer, list):
                 self._connection.answer_in_parts(self._stream, answer)
+            elif answer is None:
+                self._is_over = False
+                return
             else:
                 self._handler = answer
                 self._calls.loop.call_soon(self._wake, None)  # not now: the backend is at work

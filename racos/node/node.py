@@ -65,7 +65,7 @@ from racos.node.disk.reader import DiskReader, Reader
 from racos.node.driver import Driver
 from racos.node.fragments.gets import Gets, resolve
 from racos.node.fragments.healer import Healing
-from racos.node.fragments.order import ManyReaders
+from racos.node.fragments.order import Done, ManyReaders
 from racos.node.fragments.placement import Placement, placement
 from racos.node.fragments.values import PARCEL_VALUE_BYTES_MAX
 from racos.node.growth.succession import settle_vow, standing
@@ -460,6 +460,10 @@ class Node:
         for group in groups(values):
             found |= await self._load_group(group, background=background)
         return [found[value] for value in values]
+
+    def fetch(self, value: CodedValue, done: Done) -> None:
+        """As `load`, of one value: `done` is called once, in a later turn of the loop."""
+        self._gets.fetch(value, done)
 
     def _load_each(self, readers: ManyReaders) -> None:
         if self._stopped:  # no tick would end their wait

@@ -431,11 +431,14 @@ async def test_so_are_hashes_logins_and_short_lists(kind, method, asked):
 async def test_a_few_small_gets_need_no_place_while_there_are_some(monkeypatch):
     monkeypatch.setattr(values, "FETCHED_BYTES", 80 * 2000)
     server = await fill(served(), 1, 2000)
-    await server.put(b"large", bytes(80 * 2000))
-    for first, under_way in ((b"k00000", 82), (b"large", 1), (b"k00000", 82)):
+    await server.put(b"k00001", bytes(80 * 2000))
+    server.routes = server.services.routes()
+    server.calls = UnaryCalls(GrpcApp(server.routes, None))
+    for first, under_way in ((0, 82), (1, 1), (0, 82)):
         server.backend.open.clear()
-        keys = [first] + [b"k00000"] * 99
-        calls = [begin(server, "KV/Range", pb.RangeRequest(key=key)) for key in keys]
+        calls = [get(server, first, 60)]
+        await turns()
+        calls += [get(server, 0, 60) for _ in range(99)]
         await turns()
         assert server.services.waiting()["get"] == 100 - under_way
         server.backend.open.set()

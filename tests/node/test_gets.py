@@ -64,3 +64,20 @@ async def test_they_are_told_if_the_member_stops_before_it_has_asked(tmp_path):
         await asyncio.sleep(0)
         node.stop()
         assert set(map(type, await gets)) == {ServerStopped}
+
+
+async def test_none_is_told_twice_if_asking_for_a_later_one_fails(tmp_path, monkeypatch):
+    async with reader(tmp_path, 1) as (node, coded):
+        told, failure = [], ServerStopped()
+
+        def load(_values, value, done, *_rest, **_more):
+            if value != coded[0]:
+                raise failure
+            done(b"first")
+
+        monkeypatch.setattr(Values, "load", load)
+        for value in coded[:2]:
+            node.fetch(value, told.append)
+        assert told == []
+        await asyncio.sleep(0)
+        assert told == [b"first", failure]

@@ -25,11 +25,14 @@ class Gets:
         self._load = load
         self._wanted: dict[CodedValue, list[Done]] = {}
 
-    def load(self, value: CodedValue) -> asyncio.Future[bytes]:
+    def fetch(self, value: CodedValue, done: Done) -> None:
         if not self._wanted:
             self._loop.call_soon(self._ask)
+        self._wanted.setdefault(value, []).append(done)
+
+    def load(self, value: CodedValue) -> asyncio.Future[bytes]:
         future: asyncio.Future[bytes] = self._loop.create_future()
-        self._wanted.setdefault(value, []).append(partial(resolve, future))
+        self.fetch(value, partial(resolve, future))
         return future
 
     def _ask(self) -> None:

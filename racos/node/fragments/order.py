@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeAlias
 
 from racos.mvcc.command import CodedValue
@@ -36,17 +36,19 @@ class OneReader:
 
 
 class ManyReaders(NamedTuple):
-    """Each wants one value: another one that is lost is nothing to it."""
+    """Each wants one value, and is told once: another one that is lost is nothing to it."""
 
-    by_value: Mapping[CodedValue, Sequence[Done]]
+    by_value: Mapping[CodedValue, list[Done]]
 
     def take(self, some: Loaded) -> None:
         for value, data in some.items():
             self.take_one(value, data)
 
     def take_one(self, value: CodedValue, outcome: bytes | Exception) -> None:
-        for done in self.by_value[value]:
+        readers = self.by_value[value]
+        for done in readers:
             done(outcome)
+        readers.clear()
 
 
 class Order(NamedTuple):
