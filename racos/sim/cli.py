@@ -18,7 +18,8 @@ Minutes = Annotated[float | None, typer.Option("--minutes", help="Stop after thi
 Seed = Annotated[int | None, typer.Option("--seed", help="Run this one seed alone.")]
 Trace = Annotated[bool, typer.Option("--trace", help="With --seed: print what happens.")]
 Settings = Annotated[
-    str, typer.Option("--set", help="Change options: name=value,.. (faults=power+pause).")
+    list[str] | None,
+    typer.Option("--set", help="Change options: name=value,.. (faults=power+pause); repeatable."),
 ]
 Engine = Annotated[str | None, typer.Option("--engine", help="lanes (as usual), or queue.")]
 Ledger = Annotated[Path | None, typer.Option("--ledger", help="Append the result to this file.")]
@@ -45,7 +46,7 @@ def sim(
     minutes: Minutes = None,
     seed: Seed = None,
     trace: Trace = False,
-    settings: Settings = "",
+    settings: Settings = None,
     engine: Engine = None,
     ledger: Ledger = None,
     smaller: Shrink = True,
@@ -58,9 +59,11 @@ def sim(
     from racos.sim.options import changed, draw
     from racos.sim.runs import run_campaign, run_seed
 
+    # Programs that call this function give one string.
+    text = settings if isinstance(settings, str) else ",".join(settings or ())
     if engine is not None:
-        settings = f"{settings},engine={engine}"
-    changed(draw(start), settings)  # a wrong setting is told before anything runs
+        text = f"{text},engine={engine}"
+    changed(draw(start), text)  # a wrong setting is told before anything runs
     if seed is not None:
-        raise typer.Exit(run_seed(seed, settings, print if trace else None, smaller=smaller))
-    raise typer.Exit(run_campaign(seeds, start, jobs, minutes, settings, ledger, smaller=smaller))
+        raise typer.Exit(run_seed(seed, text, print if trace else None, smaller=smaller))
+    raise typer.Exit(run_campaign(seeds, start, jobs, minutes, text, ledger, smaller=smaller))

@@ -234,6 +234,7 @@ def test_wrong_settings_are_refused(wrong: str) -> None:
     with pytest.raises(ValueError, match=r"option|fault class|invalid literal"):
         changed(Options(0), wrong)
     assert run(["--seeds", "1", "--set", wrong]) == 2
+    assert run(["--seeds", "1", "--set", wrong, "--set", "calls=10"]) == 2, "each of them counts"
 
 
 @pytest.mark.slow
