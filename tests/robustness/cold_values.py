@@ -23,6 +23,7 @@ from tests.robustness.old_lists import PAGE, PATIENCE_SECONDS, Client, print_row
 
 KEYS = 30_000
 TOGETHER = 10  # puts of a transaction that fills the store
+WRITERS = 12
 UPDATES, RATE = 3000, 1000
 
 
@@ -34,9 +35,12 @@ class Store:
         self._stubs = cycle(map(KVStub, client.channels))
         self._noise = random.Random(1).randbytes(client.size)
         keys = [b"/%07d" % number for number in random.Random(1).sample(range(KEYS), KEYS)]
-        for start in range(0, KEYS, TOGETHER):
-            puts = [{"request_put": self._put(key, 1)} for key in keys[start : start + TOGETHER]]
-            next(self._stubs).Txn(pb.TxnRequest(success=puts), timeout=PATIENCE_SECONDS)
+        with ThreadPoolExecutor(WRITERS) as writers:
+            list(
+                writers.map(
+                    self._fill, [keys[at : at + TOGETHER] for at in range(0, KEYS, TOGETHER)]
+                )
+            )
         self._unchanged = iter(sorted(keys))
 
     def pages(self, member: grpc.Channel) -> float:
@@ -63,6 +67,10 @@ class Store:
             came = [(time.perf_counter(), event) for event in islice(events, UPDATES)]
         self._check([kv for _, event in came for kv in (event.kv, event.prev_kv)], 2 * UPDATES)
         return (sum(at for at, _ in came) - sum(sent.result())) / UPDATES
+
+    def _fill(self, keys: list[bytes]) -> None:
+        puts = [{"request_put": self._put(key, 1)} for key in keys]
+        next(self._stubs).Txn(pb.TxnRequest(success=puts), timeout=PATIENCE_SECONDS)
 
     def _update(self) -> list[float]:
         begun, sent, calls = time.perf_counter(), [], []

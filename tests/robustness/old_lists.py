@@ -22,6 +22,7 @@ from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import KVStub
 from tests.compat.endpoints import channel
+from tests.robustness.links import DistantCluster, DistantEtcd
 
 PAGE = 500
 LISTS = 5
@@ -122,6 +123,7 @@ def side_by_side(description: str) -> Iterator[list[Client]]:
     parser = argparse.ArgumentParser(description=description.partition("\n")[0])
     parser.add_argument("--etcd", metavar="FILE", help="else the first on the PATH")
     parser.add_argument("--size", type=int, default=256, help="bytes of a value")
+    parser.add_argument("--delay", type=float, default=0.0, help="ms each way between members")
     options = parser.parse_args()
     try:
         find_program("etcd", options.etcd)
@@ -129,8 +131,14 @@ def side_by_side(description: str) -> Iterator[list[Client]]:
         raise SystemExit(str(error)) from None
     with ExitStack() as stack:
         clients = []
-        for make in (LocalCluster, lambda: EtcdCluster(etcd=options.etcd)):
-            endpoints = stack.enter_context(make()).endpoints()
+        racos, etcd = (
+            (DistantCluster, DistantEtcd) if options.delay else (LocalCluster, EtcdCluster)
+        )
+        for make in (racos, lambda: etcd(etcd=options.etcd)):
+            cluster = make()
+            if options.delay:
+                stack.enter_context(cluster.connect((options.delay / 1000,)))
+            endpoints = stack.enter_context(cluster).endpoints()
             channels = [stack.enter_context(channel(each)) for each in endpoints]
             clients.append(Client(channels, options.size))
         print(f"{'':38}{'Racos':>12}{'etcd':>12}{'ratio':>8}")
