@@ -240,8 +240,8 @@ def test_a_large_commit_of_the_log_is_one_write_and_no_read(tmp_path, monkeypatc
     ("sizes", "is_direct"),
     [
         ([2048] * 100, False),
-        ([8192] * 20 + [100_000], False),
-        ([11_000] * 20, True),
+        ([4096] * 40 + [100_000], False),
+        ([4097] * 40, True),
         ([100] * 500 + [100_000], True),
     ],
     ids=["short", "mostly short", "long", "mostly long"],
