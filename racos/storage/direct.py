@@ -21,14 +21,23 @@ from contextlib import suppress
 from racos.buffers import Buffer
 from racos.storage.buffers import write_all
 
-__all__ = ["BLOCK_BYTES", "DIRECT_BYTES_MIN", "DirectWriter"]
+__all__ = ["BLOCK_BYTES", "DIRECT_BYTES_MIN", "DirectWriter", "are_short"]
 
 DIRECT_BYTES_MIN = 128 << 10  # below it gains nothing, and what is in the cache is read quicker
+# Blobs are read back one by one. For such a one, asking the disk costs far more than its way
+# through the page cache would have. With twice the size, that way took a tenth off the puts.
+_SHORT_BYTES = 4 << 10
 BLOCK_BYTES = 4096  # a multiple of what any usual device asks for
 _PIECE_BYTES = 4 << 20
 _HUGE_PAGE_BYTES = 2 << 20
 _FLAG = getattr(os, "O_DIRECT", 0)  # not every system has it
 _NOT_HERE = frozenset((errno.EINVAL, errno.ENOENT, errno.EACCES, errno.EOPNOTSUPP))
+
+
+def are_short(buffers: Sequence[Buffer]) -> bool:
+    """Whether most of their bytes are in ones that belong into the cache, however many they are."""
+    sizes = list(map(len, buffers))
+    return 2 * sum([size for size in sizes if size <= _SHORT_BYTES]) > sum(sizes)
 
 
 class DirectWriter:

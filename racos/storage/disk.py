@@ -15,7 +15,7 @@ from typing import NamedTuple, Protocol
 
 from racos.buffers import Buffer, unwritten
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
-from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter
+from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
 from racos.storage.release import Releaser
 
 __all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable"]
@@ -41,9 +41,8 @@ class File(Readable, Protocol):
     def write(self, data: Buffer, offset: int) -> None:
         """Write all of `data`, in no order with other writes and not durable before a sync."""
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:
-        """Write all buffers one after the other; what they cover is durable on return. `keep`:
-        in the page cache, however long they are."""
+    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
+        """Write all buffers one after the other; what they cover is durable on return."""
 
     def truncate(self, size: int) -> None: ...
 
@@ -170,7 +169,7 @@ class OsFile:
     """An open descriptor. All calls release the GIL while the kernel works.
 
     With a `direct` writer, writes of DIRECT_BYTES_MIN or more that are synced go past the page
-    cache, unless they are to be kept there.
+    cache, unless their buffers `are_short`.
     """
 
     __slots__ = ("_direct", "_fd", "_last_block")
@@ -212,14 +211,14 @@ class OsFile:
         self._last_block = _NO_BLOCK
         write_all(self._fd, [data], offset)
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:
+    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
         # The usual case is one call that writes and syncs: each return from the kernel has to wait
         # for the GIL again, so a second call can cost more than the sync itself.
         wanted = sum(map(len, buffers))
         (place, block), self._last_block = self._last_block, _NO_BLOCK
         if place != offset - offset % BLOCK_BYTES:
             block = b""
-        if wanted >= DIRECT_BYTES_MIN and not keep and self._write_direct(buffers, offset, block):
+        if wanted >= DIRECT_BYTES_MIN and self._write_direct(buffers, offset, block):
             os.fdatasync(self._fd)
             return
         if block:
@@ -248,7 +247,7 @@ class OsFile:
 
     def _write_direct(self, buffers: Sequence[Buffer], offset: int, block: bytes) -> bool:
         """From the beginning of the block at `offset`, which holds `block` if that is not empty."""
-        if self._direct is None:
+        if self._direct is None or are_short(buffers):
             return False
         before = offset % BLOCK_BYTES
         head = block[:before] or self.read(offset - before, before).ljust(before, b"\0")

@@ -11,7 +11,7 @@ from functools import partial
 
 from racos.buffers import Buffer
 from racos.storage.ballast import Ballast, insist
-from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN
+from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, are_short
 from racos.storage.disk import Disk, File
 from racos.storage.record import SegmentHeader
 from racos.storage.removed import Removed, write_removed
@@ -25,9 +25,6 @@ AHEAD_BYTES = 64 << 10  # for larger commits they would be a large part of what 
 _ZEROS = memoryview(bytes(AHEAD_BYTES))
 # Pieces below this are joined before writing; larger ones go to the kernel without a copy.
 _JOIN_BYTES_MAX = 16 << 10
-# Blobs are read back one by one. For such a one, asking the disk costs far more than its way
-# through the page cache would have. With twice the size, that way took a tenth off the puts.
-_SHORT_BLOB_BYTES = 4 << 10
 
 
 class Write:
@@ -103,9 +100,8 @@ class GroupCommit:
             for write in self._writes:
                 if write.creates:
                     self._create(write.header)
-                is_direct = write.size >= DIRECT_BYTES_MIN and not _has_short_blobs(write)
-                buffers = self._buffers(write, is_direct)
-                sync = partial(self.file.write_sync, buffers, write.offset, keep=not is_direct)
+                buffers = self._buffers(write)
+                sync = partial(self.file.write_sync, buffers, write.offset)
                 insist(sync, self._ballast, write.size)
             if self._going:
                 self._remove()
@@ -125,9 +121,13 @@ class GroupCommit:
         for number in self._going:
             self._disk.remove(segment_name(number))
 
-    def _buffers(self, write: Write, is_direct: bool) -> list[Buffer]:
-        buffers = _joined(write.buffers)
+    def _buffers(self, write: Write) -> list[Buffer]:
         end = write.offset + write.size
+        is_direct = write.size >= DIRECT_BYTES_MIN
+        if is_direct and are_short(write.buffers):
+            buffers, is_direct = write.buffers, False  # joined, the file would take them for long
+        else:
+            buffers = _joined(write.buffers)
         if is_direct or (end > self.zeroed_to and write.size <= AHEAD_BYTES):
             wanted = -end % BLOCK_BYTES if is_direct else AHEAD_BYTES
             ahead = max(0, min(wanted, self._segment_bytes - end))
@@ -135,12 +135,6 @@ class GroupCommit:
             end += ahead
         self.zeroed_to = max(self.zeroed_to, end)
         return buffers
-
-
-def _has_short_blobs(write: Write) -> bool:
-    """Whether most of its bytes are in such."""
-    short = sum([size for size in map(len, write.buffers) if size <= _SHORT_BLOB_BYTES])
-    return 2 * short > write.size
 
 
 def _joined(buffers: list[Buffer]) -> list[Buffer]:

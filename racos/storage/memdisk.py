@@ -204,7 +204,7 @@ class MemFile:
         self._disk.check_room(offset + len(data) - len(inode.visible))
         inode.change(offset, bytes(data))
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:  # noqa: ARG002
+    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
         self.write(b"".join(buffers), offset)
         self.sync()
 

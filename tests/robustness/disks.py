@@ -218,7 +218,7 @@ class LossyFile:
     def write(self, data: Buffer, offset: int) -> None:
         self._inode.write(bytes(data), offset)
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:  # noqa: ARG002
+    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
         self._inode.write_sync(b"".join(buffers), offset)
 
     def truncate(self, size: int) -> None:
@@ -303,9 +303,9 @@ class BreakingFile:
         self._disk.check()
         self._file.write(data, offset)
 
-    def write_sync(self, buffers: Sequence[Buffer], offset: int, *, keep: bool = False) -> None:
+    def write_sync(self, buffers: Sequence[Buffer], offset: int) -> None:
         self._disk.check(1)
-        self._file.write_sync(buffers, offset, keep=keep)
+        self._file.write_sync(buffers, offset)
 
     def truncate(self, size: int) -> None:
         self._disk.check()

@@ -240,11 +240,12 @@ def test_a_large_commit_of_the_log_is_one_write_and_no_read(tmp_path, monkeypatc
     ("sizes", "is_direct"),
     [
         ([2048] * 100, False),
+        ([0, 100] * 1500, False),
         ([4096] * 40 + [100_000], False),
         ([4097] * 40, True),
         ([100] * 500 + [100_000], True),
     ],
-    ids=["short", "mostly short", "long", "mostly long"],
+    ids=["short", "more than a call takes", "mostly short", "long", "mostly long"],
 )
 def test_short_blobs_stay_in_the_cache_however_many_they_are(
     tmp_path, monkeypatch, sizes, is_direct
