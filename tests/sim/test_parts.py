@@ -27,7 +27,7 @@ from racos.sim.campaign import (
 )
 from racos.sim.checks.bounds import Bounds
 from racos.sim.checks.state import Digests
-from racos.sim.cli import run
+from racos.sim.cli import run, sim
 from racos.sim.clock import Clock
 from racos.sim.disk import Died, SimDisk
 from racos.sim.events import Events
@@ -294,6 +294,11 @@ def test_percentiles() -> None:
     counts = Totals().phases
     counts.update({1: 99, 7: 1})
     assert (percentile(counts, 0.99), percentile(counts, 0.995)) == (1, 7)
+
+
+def test_programs_give_the_command_its_settings_as_one_string():
+    with pytest.raises(ValueError, match="no option 'nonsense=1'"):
+        sim(settings="calls=10,nonsense=1")
 
 
 def test_the_command_replays_a_seed(capsys: pytest.CaptureFixture[str]) -> None:

@@ -158,3 +158,40 @@ def test_a_file_that_is_closed_under_them_gives_nothing_of_another(
 
     monkeypatch.setattr(os, "pread", late)
     assert log.elsewhere(place)() == (None if is_removed else b"blob")
+
+
+def test_nor_does_one_that_is_being_closed(tmp_path, monkeypatch):
+    log, place = with_a_blob(tmp_path)
+    found = []
+
+    def closing(file):
+        with monkeypatch.context() as inner:
+            inner.setattr(OsFile, "close", usual)
+            usual(file)
+            found.append(log.elsewhere(place)())
+
+    usual = OsFile.close
+    monkeypatch.setattr(OsFile, "close", closing)
+    log.close()
+    assert set(found) == {b"blob"}
+
+
+@pytest.mark.parametrize("count", [100, 1500], ids=["one call", "more than a call takes"])
+def test_a_commit_of_many_short_blobs_is_synced_whole(tmp_path, monkeypatch, count):
+    log = Log.open(OsDisk(tmp_path), member_id=1, cluster_id=2)
+    list(log.replay())
+    log.append(1, b"header", [bytes(2000)] * count)
+    written, unsynced, usual = [], set(), os.pwritev
+
+    def writing(fd, buffers, offset, flags=0):
+        written.append(usual(fd, buffers, offset, flags))
+        if not flags & os.RWF_DSYNC:
+            unsynced.add(fd)
+        return written[-1]
+
+    monkeypatch.setattr(os, "pwritev", writing)
+    monkeypatch.setattr(os, "fdatasync", unsynced.discard)
+    log.take().run()
+    assert sum(written) > 2000 * count
+    assert not unsynced
+    log.close()
