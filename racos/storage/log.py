@@ -387,7 +387,7 @@ class Log:
     def _read_elsewhere(self, place: Place) -> bytes | None:
         segment, offset, length = place
         data = b""
-        # To open the file costs as much as the read. But the log's thread may close its own at any
+        # To open the file for each read is costly. But the log's thread may close its own at any
         # moment, and the descriptor become another file's: it always leaves `_files` before that.
         if (file := self._files.get(segment)) is not None:
             with suppress(OSError):
