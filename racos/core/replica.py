@@ -203,7 +203,7 @@ class Replica:
     def peer_up(self, peer: int) -> None:
         """A connection to the peer stands: say again what it may have missed."""
         self.peers.heard(peer, self.now)
-        self.peers.trips.soon()
+        self.peers.trips.soon(1 << peer)
         self._say_beat(peer)
         self._repeater.say_all(peer)
 

@@ -743,6 +743,7 @@ class Driver:
     def on_messages(self, sender: int, messages: Sequence[wire.NodeMessage]) -> bool:
         """What a frame from a peer says; whether it is worth a turn. Otherwise the next one, which
         time brings, is early enough: an idle node mostly hears signs of life."""
+        self.replica.peers.trips.heard_at = self._clock()
         if self._amid >> sender & 1:
             self._on_long(sender, messages)
         if self.stall.is_on:  # but for what is said once
@@ -861,6 +862,16 @@ class Driver:
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
                 self._tell_of_space(self._hello)
+                self._follow_distance(live)
+
+    def _follow_distance(self, live: int) -> None:
+        """A value needs the nearest members; a batch all that are waited for."""
+        peers, needed = self.replica.peers, self.quorum.data
+        ways = {lane: peers.trips.way(lane) for lane in bits(live)}
+        self.values.trip = max(sorted(ways.values())[:needed], default=0.0)
+        # The window has room for two batches of a far member only (`racos.node.stragglers`).
+        awaited = 0 if peers.ahead else live & ~(peers.far | peers.slower)
+        self.batcher.pacing.trip = max([ways[lane] for lane in bits(awaited)], default=0.0)
 
     def _tell_of_space(self, said: wire.Hello) -> None:
         """What the others have to know for a defragmentation."""

@@ -3,14 +3,23 @@ time."""
 
 from __future__ import annotations
 
+import random
+from itertools import pairwise
+from statistics import mean
 from typing import Any
 
 import pytest
 
+from racos.core.trips import AGAIN_SECONDS, SAMPLES
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Put, Result
+from racos.node.fragments.healer import Healing
 from racos.node.requests.batcher import BEHIND_ROUNDS
+from tests.node.batches import put_together, stored, without_caches
 from tests.node.cluster import Cluster, Outcome
+from tests.node.test_far_member import Stretched
+from tests.node.test_healing import caught_up, missing
+from tests.node.test_parcels import Heard, begin, load
 
 STEP = 0.005  # of the virtual clock
 SIZES = [(3, 1, 2), (5, 2, 3)]
@@ -106,3 +115,68 @@ def test_all_members_serve_at_once_after_a_restart_of_all_under_load(
         press()
         cluster.run(0.02)
         assert cluster.now - since < 1.0
+
+
+def measured(cluster):
+    """When its members know how far apart they are."""
+    cluster.run(SAMPLES * AGAIN_SECONDS + 1)
+    return cluster
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", SIZES, ids=["n3", "n5"])
+def test_writes_that_keep_coming_do_not_wait_for_the_round_before(size):
+    cluster, source = measured(Cluster(*size, delay=0.04)), random.Random(1)
+    waiting, times = {}, []
+    for _ in range(600):
+        for lane in source.choices(range(size[0]), k=2):
+            waiting[cluster.submit(lane, Put(b"k", b"v"))] = cluster.now
+        cluster.run(STEP / 2)
+        times += [cluster.now - STEP - waiting.pop(each) for each in list(waiting) if each.result]
+    assert len(times) > 1100
+    assert mean(times[600:]) < 1.3 * 2 * cluster.delay
+
+
+@pytest.mark.slow
+def test_one_far_member_changes_nothing_for_near_ones_and_keeps_its_batches_few():
+    drivers = measured(Stretched()).drivers
+    assert [each.batcher.pacing.trip for each in drivers] == [0, 0, 0]
+    assert [each.values.trip for each in drivers] == pytest.approx([0, 0.04, 0])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("delay", [0.04, 0.15])
+def test_nobody_else_is_asked_for_a_value_before_the_answer_can_be_here(delay):
+    cluster = measured(Heard(3, 1, 2, delay=delay))
+    values = put_together(cluster, 10)
+    cluster.run(2.0)
+    without_caches(cluster)
+    cluster.asked.clear()
+    assert load(cluster, seconds=3 * delay, background=False) == values
+    load(cluster, stored(cluster)[:1], 3 * delay, background=False)
+    assert cluster.lengths == [10, 1]
+    cluster.pause(cluster.asked[0][0])
+    assert load(cluster, seconds=8 * delay, background=False) == values
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "at_once"), [(300, 64), (16 << 10, 16)])
+def test_many_batches_are_healed_in_each_round_trip_though_clients_read(size, at_once):
+    cluster = Cluster(3, 1, 2, delay=0.04)
+    cluster.run(0.5)
+    cluster.crash(1)
+    for number in range(100):
+        took(cluster, cluster.submit(0, Put(b"%d" % number, random.Random(number).randbytes(size))))
+    cluster.run(0.5)
+    healer = cluster.start(1).healer
+    healer.limits = Healing(bytes_per_second=0)
+    assert caught_up(measured(cluster))
+    without_caches(cluster)
+    healer.limits, left = Healing(), [missing(cluster)]
+    for kv in stored(cluster)[:20]:
+        begin(cluster, [kv], background=False)
+        cluster.run(cluster.delay - STEP / 2)
+        left.append(missing(cluster))
+    assert (left[0], left[-1]) == (100, 0)
+    most = max(before - after for before, after in pairwise(left))
+    assert at_once <= most <= at_once + 2, "what a client has asked for comes sooner"

@@ -248,3 +248,17 @@ def test_clients_that_did_not_come_back_are_missed_only_once() -> None:
     pacing.expect(15, 0)
     wait = Patience().share_back * LATENCY
     assert pacing.due(1.0, 10, 1000, 15) == pytest.approx(1.0 + wait, abs=1e-5)
+
+
+@pytest.mark.parametrize(
+    ("share", "reads", "overlaps"),
+    [(0.6, 0, True), (0.6, 8, True), (0.6, 12, False), (0.4, 0, False)],
+)
+def test_rounds_overlap_where_they_are_mostly_distance_and_few_read(share, reads, overlaps):
+    pacing = lane()
+    pacing.trip = share * LATENCY
+    for _ in range(100):
+        pacing.proposed(10, 20, 2.0)
+        pacing.read(reads)
+    assert due(pacing, 2.0) == pytest.approx(2.0 + (0.25 if overlaps else 2) * LATENCY, abs=1e-5)
+    assert (pacing.sync_due(2.0, 2.0) == 2.0) is overlaps

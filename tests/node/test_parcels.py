@@ -27,10 +27,10 @@ FOR_ANYBODY = pytest.mark.parametrize("background", [True, False], ids=["backgro
 class Heard(Cluster):
     """Notes the questions for fragments."""
 
-    def __init__(self, *shape):
+    def __init__(self, *shape, **options):
         self.asked = []  # of whom, for how many values
         self.frames = 0
-        super().__init__(*shape)
+        super().__init__(*shape, **options)
 
     def post(self, entry):
         messages = wire.decode(entry[2], entry[3], self.quorum.total)

@@ -3,7 +3,8 @@
 Healing. A replica that decided a batch without its own fragment (it was down, or late) fetches the
 values from the others, encodes its fragment again and logs it. Newest first: what was written last
 is what the fewest replicas may hold. In the background: bounded in bytes per second and in batches
-at once, and pausing while clients wait for values.
+at once, and pausing while clients wait for values. Between distant members that would be a few
+batches for each round trip, and some client always waits: there a few bytes are always under way.
 
 Pruning. With replicas away, batches are widened: the others hold more than their own fragment. Once
 all n replicas say that they hold their own (Beat.whole), the surplus is dropped. That keeps
@@ -53,6 +54,9 @@ class Healing(NamedTuple):
     yield_seconds: float = 1.0  # pausing for clients never lasts longer than this per batch
     again_seconds: float = 0.5  # after a failure; doubles
     again_seconds_max: float = 16.0
+    # Between distant members, whoever waits: another batch begins below both of these.
+    distant_batches: int = 64
+    distant_bytes: int = 256 << 10
 
 
 class HealerStatistics(NamedTuple):
@@ -123,7 +127,7 @@ class Healer:
         self.queue: list[int] = []
         self._later: list[tuple[float, int]] = []  # heap of (when, position) after failures
         self._attempts: dict[int, int] = {}  # failures in a row
-        self._busy: set[int] = set()  # being fetched
+        self._busy: dict[int, int] = {}  # being fetched: their bytes
         self.syncing: deque[tuple[int, int]] = deque()  # (log sequence, position) of healed ones
         self._corrupt: dict[int, str] = {}
         self._lost: set[int] = set()  # too few fragments were found; they are still tried for
@@ -229,11 +233,19 @@ class Healer:
                 self._start(position, absent)
 
     def _may_start(self) -> bool:
-        if self._allowance <= 0 or len(self._busy) >= self.limits.batches:
+        if self._allowance <= 0:
+            return False
+        if self._values.trip and self._has_little_under_way():
+            return True
+        if len(self._busy) >= self.limits.batches:
             return False
         yielding = bool(self._values.foreground or self._values.parcels.awaited)
         # Clients who always read must not keep a replica from ever becoming whole again.
         return not yielding or self._now - self._started_at >= self.limits.yield_seconds
+
+    def _has_little_under_way(self) -> bool:
+        limits, sizes = self.limits, self._busy.values()
+        return len(sizes) < limits.distant_batches and sum(sizes) < limits.distant_bytes
 
     def _start(self, position: int, absent: int) -> None:
         round_, lane = self._catalog.slot(position)
@@ -251,10 +263,10 @@ class Healer:
         size = sum(value.length for value in values)
         self._allowance -= max(size, self.limits.batch_bytes_min)
         self._started_at = self._now
-        self._busy.add(position)
+        self._busy[position] = size
 
         def done(outcome: Fragments | Exception) -> None:
-            self._busy.discard(position)
+            self._busy.pop(position, None)
             if isinstance(outcome, Exception):
                 self._not_now(position, outcome)
                 return

@@ -57,7 +57,7 @@ class TooFewFragments(RequestTimedOut):
 
 
 class Timing(NamedTuple):
-    """Seconds."""
+    """Seconds. Between distant members the first two are two round trips longer."""
 
     hedge: float = 0.03  # then everyone is asked, not only as many as are needed
     again: float = 0.25  # then everyone is asked again
@@ -130,6 +130,7 @@ class Values:
         "now",
         "parcels",
         "timing",
+        "trip",
     )
 
     def __init__(
@@ -141,6 +142,7 @@ class Values:
         self._local = LocalFragments(catalog, common.reader)
         self.me = common.me
         self.timing = Timing()
+        self.trip = 0.0  # seconds that distance takes, there and back, to enough fragments
         self.cache = ValueCache(cache_bytes)
         self.demand = Demand()
         self.foreground = 0  # single values on their way that somebody waits for
@@ -463,8 +465,9 @@ class Values:
     def tick(self, now: float) -> None:
         """Hedge slow answers, repeat lost questions, give up at the deadline."""
         self.now = now
+        way = 2 * self.trip
         if self.parcels.active:
-            self.parcels.tick(now - self.timing.hedge, self._is_late)
+            self.parcels.tick(now - self.timing.hedge - way, self._is_late)
         narrow = _since(self._part_at, now - self.timing.pause) if self._fetches else 0
         for fetch in list(self._fetches.values()):
             # Where nobody waits, to begin anew would only put it at the end of the queue.
@@ -474,9 +477,9 @@ class Values:
                 self._give_up(fetch)
             if not fetch.waiters:
                 self._end(fetch, RequestTimedOut())
-            elif now - fetch.asked_at >= self.timing.again and not is_coming:
+            elif now - fetch.asked_at >= self.timing.again + way and not is_coming:
                 self._ask_again(fetch)
-            elif now - fetch.begun >= self.timing.hedge and self._unasked(fetch):
+            elif now - fetch.begun >= self.timing.hedge + way and self._unasked(fetch):
                 self._ask(fetch, self._unasked(fetch))
 
     def _is_late(self, begun: float, answering: int, background: bool) -> bool:
@@ -486,7 +489,8 @@ class Values:
         coming = _since(self._part_at, now - timing.pause) if now - begun < patience else 0
         if now - begun < timing.queued:
             coming |= _since(self._heard_at, now - timing.again)
-        return now - begun >= timing.again and not answering & coming
+        way = 3 * self.trip  # until everyone is asked, and has answered
+        return now - begun >= timing.again + way and not answering & coming
 
     def inherit(self, old: Values) -> None:
         """Load what somebody waits for there: the members changed."""

@@ -18,7 +18,7 @@ from typing import NamedTuple, Protocol, cast
 from racos.errors import RequestTimedOut, TooManyRequests
 from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
 from racos.node.requests.batch_codec import BatchEncoder, Prepared
-from racos.node.requests.pacing import Pacing, Patience
+from racos.node.requests.pacing import IN_FLIGHT, Pacing, Patience
 from racos.node.requests.throttle import Throttle
 
 # A member that is further behind than so many rounds proposes nothing, as nobody would be answered
@@ -80,7 +80,7 @@ class Unheard:
 class Limits(NamedTuple):
     """Bounds of the write path."""
 
-    in_flight: int = 4  # own batches
+    in_flight: int = IN_FLIGHT  # own batches
     batch_commands: int = 1000  # a transaction counts as its operations
     batch_bytes: int = 2 << 20
     waiting_commands: int = 20_000

@@ -14,7 +14,13 @@ proposing when its own clients come back, in a round of its own. So under load
 For the same reason a replica syncs once for all batches of a round: lanes that had one in the round
 before are likely to have one in this, and until theirs are here, or a short while is over, nobody
 could be answered anyway. Many bytes are written at once, though: the disk can work on them while
-the others still code theirs. Safety never depends on when a batch is proposed.
+the others still code theirs.
+
+Between distant members a round is mostly time on the way, and nobody has work meanwhile. There
+rounds overlap: a lane spreads the batches that it may have in flight evenly over that time. A read
+waits for the newest round, though, so that pays only with more than two writes for each read.
+
+Safety never depends on when a batch is proposed.
 """
 
 from __future__ import annotations
@@ -24,6 +30,7 @@ from typing import Final, NamedTuple
 _SMOOTHING: Final = 0.1  # weight of the newest measurement
 _MOSTLY: Final = 4  # reads for each write
 _LATELY: Final = 16  # rounds
+IN_FLIGHT: Final = 4  # batches of a lane
 
 
 class Patience(NamedTuple):
@@ -53,6 +60,7 @@ class Pacing:
         "_lanes_before",
         "_passed_round",
         "_patience",
+        "_proposed_at",
         "_read_round",
         "_reads",
         "_round",
@@ -60,11 +68,14 @@ class Pacing:
         "_seconds",
         "_since",
         "proposed_commands",
+        "trip",
     )
 
     def __init__(self, patience: Patience) -> None:
         self._patience = patience
         self.proposed_commands = 0
+        self.trip = 0.0  # of a round, the seconds that distance takes
+        self._proposed_at = 0.0
         self._commands = 0.0  # in a batch
         self._expected = 0  # so many commands wait when all answered clients are back
         self._reads = 0.0  # of this member's clients, for each batch
@@ -102,6 +113,7 @@ class Pacing:
         self._commands += _SMOOTHING * (commands - self._commands)
         self._reads *= 1 - _SMOOTHING
         self._passed_round = round_
+        self._proposed_at = now
         self._expected = 0
         self._since = now  # what waits already is the next batch's
 
@@ -139,6 +151,8 @@ class Pacing:
         is_much = size >= patience.bytes_min
         if is_much or not patience.share or self._commands < patience.commands_min:
             return now
+        if self.trip and self._overlaps():
+            return self._proposed_at + self._seconds / IN_FLIGHT
         if self._heard_round > self._passed_round:
             return now  # others have begun a round that is still open here
         if self._round >= open_round:
@@ -148,10 +162,16 @@ class Pacing:
         share += mixed * (patience.share_mixed - share)
         return self._since + min(share * self._seconds, patience.seconds_max)
 
+    def _overlaps(self) -> bool:
+        """Not where a round is mostly work: more rounds would be more work."""
+        return self._seconds < 2 * self.trip and 2 * self._reads < self._commands
+
     def sync_due(self, since: float, now: float, size: int = 0) -> float:
         """When to sync promises of `size` bytes that wait since then; not later than `now`: at
         once."""
         patience, missing = self._patience, self._lanes_before & ~self._lanes
         if not missing or size >= patience.sync_bytes_min or self._commands < patience.commands_min:
+            return now
+        if self.trip and self._overlaps():
             return now
         return since + min(patience.sync_share * self._seconds, patience.seconds_max)

@@ -81,7 +81,11 @@ QUEUES = (
         lambda d: d.replica.barrier.in_flight_max,
     ),
     Queue("fetches", lambda d: len(d.values._fetches), lambda _d: FETCHES_MAX),
-    Queue("batches being healed", lambda d: len(d.healer._busy), lambda d: d.healer.limits.batches),
+    Queue(
+        "batches being healed",
+        lambda d: len(d.healer._busy),
+        lambda d: d.healer.limits.distant_batches,
+    ),
     Queue(
         "log queue bytes",
         lambda d: d.log.queued_bytes,
