@@ -95,7 +95,10 @@ class WaitingTogether(Waiting, Protocol):
 
 
 class Backend(Protocol):
-    """A store as one member sees it. Futures fail with StoreError or the errors of this module."""
+    """A store as one member sees it. Futures fail with StoreError or the errors of this module.
+
+    One whose values may be far away has a `read_ahead`, too (`racos.read_ahead.ReadAhead`).
+    """
 
     cluster_id: int  # u64, constant
     member_id: int  # u64, constant

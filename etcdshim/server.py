@@ -102,6 +102,7 @@ class NodeBackend:
         self.cluster_id = node.cluster_id
         self.member_id = node.member_id
         self.gate = node.gate
+        self.read_ahead = node.read_ahead
         # Straight through: these are on every request's way.
         self.propose: Callable[[Command], asyncio.Future[Result]] = node.propose
         self.submit: Callable[[Command, Waiting], None] = node.submit

@@ -6,7 +6,9 @@ They are joined from bytes: protobuf's fields may come in any order, and lists i
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeAlias
+from contextlib import closing
+from functools import partial
+from typing import Final, NamedTuple, TypeAlias
 
 from etcdshim.api import convert, key_value, long_work, values
 from etcdshim.api.repeated_lists import RepeatedLists
@@ -24,6 +26,7 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.mvcc.listing import Listing
+from racos.read_ahead import Pipeline
 from racos.varint import varint
 
 __all__ = ["answer", "in_txn", "is_long", "keys"]
@@ -37,6 +40,15 @@ _KINDS: Final = {RangeResult: b"\x0a", DeleteResult: b"\x1a", TxnResult: b"\x22"
 _PREVIOUS: Final = b"\x1a"  # the field of a DeleteRangeResponse
 
 _WithKeys: TypeAlias = RangeResult | DeleteResult | TxnResult
+
+
+class _Piece(NamedTuple):
+    """A part of a list that takes a millisecond or two."""
+
+    kvs: Sequence[KeyValue]
+    coded: list[CodedValue]
+    size: int  # of its values
+    is_last: bool
 
 
 def is_long(result: Result) -> bool:
@@ -93,12 +105,17 @@ def in_txn(result: _WithKeys, fields: Sequence[bytes]) -> list[bytes]:
 async def _finished(backend: Backend, result: RangeResult, request: Range) -> RangeResult:
     """In the order of its values, of which only those stay in memory that may be in the answer."""
     kept: list[KeyValue] = []
-    for place, (piece, coded) in enumerate(_pieces(result.kvs)):
-        if place:
-            await long_work.others_first()
-        loaded = await values.load(backend, coded)
-        kept += [convert.with_bytes(kv, loaded) for kv in piece]
-        kept = ranges.contenders(request, kept)
+
+    async def whole(piece: _Piece) -> list[KeyValue]:
+        loaded = await values.load(backend, piece.coded)
+        return [convert.with_bytes(kv, loaded) for kv in piece.kvs]
+
+    pipeline: Pipeline[list[KeyValue]] = Pipeline(values.read_ahead(backend))
+    with closing(pipeline):
+        for piece in _pieces(result.kvs):
+            for kvs in await pipeline.add(partial(whole, piece), piece.size, is_last=piece.is_last):
+                await long_work.others_first()
+                kept = ranges.contenders(request, kept + kvs)
     return ranges.finish(result, kept)
 
 
@@ -107,26 +124,34 @@ async def keys(
 ) -> list[bytes]:
     """A list's fields with this tag. Raises what `Backend.load` raises."""
     parts: list[bytes] = []
-    for start in range(0, len(kvs), _PIECE_KEYS):
-        if start:
-            await long_work.others_first()
-        stop, done = start + _PIECE_KEYS, 0
-        if isinstance(kvs, Listing):
-            part = kvs.part(start, stop)
-            if repeated is None:
-                first, done = key_value.first_fields(tag, part, backend.cached)
-            else:
-                first, done = repeated.first_fields(part)
-            parts.append(first)
-        for place, (piece, coded) in enumerate(_pieces(kvs[start + done : stop])):
-            if place:
+
+    async def fill(place: int, piece: _Piece) -> None:
+        parts[place] = key_value.fields(tag, piece.kvs, await values.load(backend, piece.coded))
+
+    pipeline: Pipeline[None] = Pipeline(values.read_ahead(backend))
+    with closing(pipeline):
+        for start in range(0, len(kvs), _PIECE_KEYS):
+            if start:
                 await long_work.others_first()
-            parts.append(key_value.fields(tag, piece, await values.load(backend, coded)))
+            stop, done = start + _PIECE_KEYS, 0
+            if isinstance(kvs, Listing):
+                part = kvs.part(start, stop)
+                if repeated is None:
+                    first, done = key_value.first_fields(tag, part, backend.cached)
+                else:
+                    first, done = repeated.first_fields(part)
+                parts.append(first)
+            for piece in _pieces(kvs[start + done : stop]):
+                work = partial(fill, len(parts), piece)
+                parts.append(b"")
+                await pipeline.add(work, piece.size, is_last=piece.is_last and stop >= len(kvs))
+                if not piece.is_last:
+                    await long_work.others_first()
+        await pipeline.finish()
     return parts
 
 
-def _pieces(kvs: Sequence[KeyValue]) -> Iterator[tuple[Sequence[KeyValue], list[CodedValue]]]:
-    """Parts of a list that take a millisecond or two each, and the coded values in them."""
+def _pieces(kvs: Sequence[KeyValue]) -> Iterator[_Piece]:
     start = size = 0
     coded: list[CodedValue] = []
     for place, kv in enumerate(kvs, 1):
@@ -137,10 +162,10 @@ def _pieces(kvs: Sequence[KeyValue]) -> Iterator[tuple[Sequence[KeyValue], list[
             size += value.length
             coded.append(value)
         if size >= _PIECE_BYTES:
-            yield kvs[start:place], coded
+            yield _Piece(kvs[start:place], coded, size, place == len(kvs))
             start, size, coded = place, 0, []
     if start < len(kvs):
-        yield kvs[start:], coded
+        yield _Piece(kvs[start:], coded, size, True)
 
 
 def _bare_header(revision: int) -> bytes:

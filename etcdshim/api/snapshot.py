@@ -10,6 +10,7 @@ from etcdshim.accounts.access import Access
 from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.long_work import others_first, view_of
+from etcdshim.api.values import read_ahead
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate
 from etcdshim.pb import rpc_pb2 as pb
@@ -33,7 +34,7 @@ class SnapshotService:
         self._sending = 0
 
     async def snapshot(self, stream: Stream) -> None:
-        """Serve one backup. A client that reads slowly gets it slowly; nothing gathers here."""
+        """Serve one backup. A client that reads slowly gets it slowly; little gathers here."""
         check_call(stream, self._backend)
         if await stream.receive() is None:
             return
@@ -42,7 +43,13 @@ class SnapshotService:
         if self._sending >= AT_ONCE_MAX:
             raise Refusal.TOO_MANY_REQUESTS.error()
         load = partial(self._backend.load, background=True)
-        snapshot = Snapshot(view_of(self._backend), load, self._facts(), pause=others_first)
+        snapshot = Snapshot(
+            view_of(self._backend),
+            load,
+            self._facts(),
+            pause=others_first,
+            read_ahead=read_ahead(self._backend),
+        )
         if not is_current:
             log.warning(
                 "snapshot.behind revision=%d: the other members may have later writes",

@@ -14,11 +14,17 @@ from etcdshim.rpc.call import Call
 from etcdshim.rpc.unary import UnaryCall
 from etcdshim.waiting import Bounds
 from racos.mvcc.command import CodedValue, Range, RangeResult, Result
+from racos.read_ahead import ReadAhead
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
 FETCHED_BYTES = 32 << 20  # for gets, at a time
 # While there are places, one part in so many more is fetched without one, and without a coroutine.
 _SPARE_SHARE = 32
+_NEAR = ReadAhead()
+
+
+def read_ahead(backend: Backend) -> ReadAhead:
+    return getattr(backend, "read_ahead", _NEAR)
 
 
 async def load(backend: Backend, wanted: Iterable[CodedValue]) -> Mapping[CodedValue, bytes]:
@@ -54,7 +60,7 @@ class Fetches:
     def __init__(self, backend: Backend, access: Access) -> None:
         self._access = access
         self._backend = backend
-        self._spare_bytes = FETCHED_BYTES // _SPARE_SHARE
+        self._spare_bytes = FETCHED_BYTES // _SPARE_SHARE if hasattr(backend, "fetch") else 0
         # A value that nobody can give holds up other clients for a second at most.
         self._places = LargeAnswers(FETCHED_BYTES, Bounds(seconds=5.0), counted_seconds=1.0)
 

@@ -23,6 +23,7 @@ _IS_DELETE = b"\x08\x01"  # of an event: field 1, varint
 _KV_TAG, _PREV_KV_TAG = b"\x12", b"\x1a"  # fields 2 and 3, length-delimited
 _FRAGMENT_TRUE = b"\x38\x01"  # field 7, varint
 _EVENTS_PER_STEP = 256  # about a millisecond
+_EVENTS_PER_TRIP = 1024  # at most
 
 
 class SharedEvent:
@@ -143,10 +144,14 @@ class Answer:
     async def encode(self, backend: Backend) -> list[bytes]:
         """The messages to send, after what is missing was loaded. Raises as Backend.load."""
         missing = self.missing()
-        for start in range(0, len(missing), _EVENTS_PER_STEP):
+        step = _EVENTS_PER_STEP
+        if len(missing) > step:  # each step may take a round trip, and far away that counts more
+            fit = values.read_ahead(backend).window * self.count // self.size
+            step = min(max(step, fit), _EVENTS_PER_TRIP)
+        for start in range(0, len(missing), step):
             if start:
                 await others_first()
-            await encode_all(missing[start : start + _EVENTS_PER_STEP], backend)
+            await encode_all(missing[start : start + step], backend)
         return self._messages()
 
     @property

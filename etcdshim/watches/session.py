@@ -10,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import deque
+from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
 from etcdshim.accounts.access import Access
-from etcdshim.api import admission
+from etcdshim.api import admission, values
 from etcdshim.api.header import Headers
+from etcdshim.api.long_work import others_first
 from etcdshim.backend import Backend
 from etcdshim.errors import (
     WATCH_DUPLICATE_ID,
@@ -38,6 +40,7 @@ from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
+from racos.read_ahead import Pipeline
 
 _CODES: dict[int, str] = {
     Code.INVALID_ARGUMENT: "InvalidArgument",
@@ -50,7 +53,7 @@ _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual p
 _CREATED = pb.WatchResponse(created=True).SerializeToString()
 _CANCELED = pb.WatchResponse(canceled=True).SerializeToString()
 
-_Entry: TypeAlias = bytes | Answer
+_Entry: TypeAlias = bytes | Answer | None  # the last: the next answer of the pipeline
 
 
 class WatchSession:
@@ -80,6 +83,7 @@ class WatchSession:
         self._next_id = 0
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
+        self._pipeline: Pipeline[list[bytes]] = Pipeline(values.read_ahead(backend))
         self._one_by_one = 0  # so many more answers are loaded each by itself
         self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
@@ -289,6 +293,8 @@ class WatchSession:
             if self._end is not None:
                 raise self._end
             if self._outbox:
+                if self._behind:
+                    await self._catch_up_ahead()
                 await self._send(*self._outbox[0])
             elif self._behind:
                 await self._catch_up()
@@ -299,23 +305,38 @@ class WatchSession:
 
     async def _send(self, entry: _Entry, size: int) -> None:
         """Send the outbox's first entry; it leaves the outbox only when it was sent."""
-        if isinstance(entry, Answer):
-            if self._one_by_one:
-                self._one_by_one -= 1
-            elif len(self._outbox) > 1 and entry.missing():
-                await self._load_ahead()
-            try:
-                messages = await entry.encode(self._backend)
-            except BackendFailure as failure:
-                raise translate(failure) from failure
-            for message in messages:
-                await self._stream.send(message)
-        else:
-            await self._stream.send(entry)
+        try:
+            messages = [entry] if isinstance(entry, bytes) else await self._messages(entry)
+        except BackendFailure as failure:
+            raise translate(failure) from failure
+        for message in messages:
+            await self._stream.send(message)
         self._outbox.popleft()
         self._outbox_bytes -= size
         if self.has_room():
             self._room.set()
+
+    async def _messages(self, entry: Answer | None) -> list[bytes]:
+        if entry is None:
+            return await self._pipeline.take()
+        if self._one_by_one:
+            self._one_by_one -= 1
+        elif len(self._outbox) > 1 and entry.missing():
+            await self._load_ahead()
+        return await entry.encode(self._backend)
+
+    async def _encode(self, answer: Answer) -> list[bytes]:
+        await others_first()  # many streams may have been given one at once
+        return await answer.encode(self._backend)
+
+    async def _catch_up_ahead(self) -> None:
+        """Queue more pieces of history, as long as their values are asked for at once."""
+        queued = 0
+        while len(self._outbox) > queued and self._pipeline.has_room and self.has_room():
+            queued = len(self._outbox)
+            if self._outbox[-1][0] is None:
+                with suppress(GrpcError):  # it comes again, when the events before it are sent
+                    await self._catch_up(may_wait=False)
 
     async def _load_ahead(self) -> None:
         """Load the values of the first answers together. One after the other, a stream would get
@@ -361,11 +382,19 @@ class WatchSession:
                 continue  # it was cancelled
             if watcher in piece.events:
                 answer = watcher.answer(header, piece.events[watcher], piece.sizes[watcher])
-                self.put_answer(watcher, answer)
+                self._put_history(watcher, answer)
             watcher.position = max(watcher.position, piece.reached + 1)
             if watcher.position > self._hub.dispatched:
                 del self._behind[watcher]
                 self._hub.add(watcher)
+
+    def _put_history(self, watcher: Watcher, answer: Answer) -> None:
+        if self._pipeline.has_room and answer.size <= self._limits.watch_outbox_bytes:
+            watcher.quiet = False
+            self._pipeline.begin(partial(self._encode, answer), answer.size)
+            self._put(None, 0)  # the pipeline bounds its bytes
+        else:
+            self.put_answer(watcher, answer)
 
     async def _wait_for_state(self) -> None:
         """It is not proven after a start, or was just replaced. Go's client would give its watchers
@@ -397,6 +426,7 @@ class WatchSession:
         for watcher in tuple(self._watchers.values()):
             self._remove(watcher)
         self._outbox.clear()
+        self._pipeline.close()
 
 
 def _may_watch(request: pb.WatchCreateRequest, guard: Guard, caller: Caller) -> None:

@@ -2,8 +2,8 @@
 
 Nothing is copied first: the view keeps what the file needs, large values are fetched and verified a
 few at a time, and the work is done in steps of about a millisecond between which everything else
-goes on. Held at once are the names of the versions, one group of values, and one open page per
-level of the tree.
+goes on. Held at once are the names of the versions, one group of values (a few, between distant
+members), and one open page per level of the tree.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from racos.backup.writer import Layout, Size, Writer
 from racos.mvcc.command import CodedValue, KeyValue
 from racos.mvcc.encoding import decode_records
 from racos.mvcc.view import View
+from racos.read_ahead import Pipeline, ReadAhead
 
 __all__ = ["Load", "Snapshot"]
 
@@ -46,6 +47,7 @@ _NAME = attrgetter("revision", "key", "number")
 _SIZE = attrgetter("size")
 
 _Placed = tuple[int, Named]  # with its place within its revision
+_Group = tuple[Sequence[int], Sequence[KeyValue], dict[CodedValue, bytes]]  # these places first
 
 
 class Snapshot:
@@ -59,7 +61,9 @@ class Snapshot:
         *,
         leave_out: Callable[[KeyValue], bool] | None = None,
         pause: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
+        read_ahead: ReadAhead | None = None,
     ) -> None:
+        self._pipeline: Pipeline[_Group] = Pipeline(read_ahead or ReadAhead())
         self._pause = pause
         self._leave_out = leave_out
         self._view = view
@@ -114,6 +118,7 @@ class Snapshot:
         yield digest.digest()
 
     def close(self) -> None:
+        self._pipeline.close()
         self._groups = []
         self._view.close()
 
@@ -155,22 +160,32 @@ class Snapshot:
         writer = Writer(self._size)
         for bucket in BUCKETS:
             writer.begin_bucket(bucket)
-            for group in self._groups if bucket == KEYS else ():
-                await self._add(writer, *marshal.loads(group))
-                yield b"".join(writer.take())
-                await self._pause()
+            for number, packed in enumerate(self._groups if bucket == KEYS else (), 1):
+                for group in await self._read(packed, is_last=number == len(self._groups)):
+                    await self._add(writer, group)
+                    yield b"".join(writer.take())
+                    await self._pause()
             for key, value in self._entries(bucket):
                 writer.add(key, value)
         writer.finish()
         yield b"".join(writer.take())
 
-    async def _add(
-        self, writer: Writer, subs: Sequence[int], names: Sequence[tuple[int, bytes, int]]
-    ) -> None:
+    async def _read(self, packed: bytes, *, is_last: bool) -> list[_Group]:
+        """Begin with one more group; returns those whose turn it is."""
+        subs, names = marshal.loads(packed)
         versions = self._view.named(names)
         await self._pause()
         coded = [kv.value for kv in versions if isinstance(kv.value, CodedValue)]
-        loaded = dict(zip(coded, await self._load(coded), strict=True)) if coded else {}
+
+        async def load() -> _Group:
+            found = await self._load(coded) if coded else []
+            return subs, versions, dict(zip(coded, found, strict=True))
+
+        size = sum([value.length for value in coded])
+        return await self._pipeline.add(load, size, is_last=is_last)
+
+    async def _add(self, writer: Writer, group: _Group) -> None:
+        subs, versions, loaded = group
         keys = [
             revision_key(kv.mod_revision, sub, not kv.version)
             for kv, sub in zip(versions, subs, strict=True)

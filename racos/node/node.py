@@ -16,6 +16,7 @@ import logging
 import secrets
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -93,6 +94,7 @@ from racos.node.settings.identity import (
     serves_at,
 )
 from racos.node.turns import Turns
+from racos.read_ahead import ReadAhead
 from racos.storage.disk import Disk, OsDisk
 from racos.storage.identity import DirectoryLock, IdentityError
 from racos.storage.index import Index
@@ -141,6 +143,7 @@ class Node:
         self._turns = Turns(self._loop, self._turn)
         self._schedule = self._turns.soon
         self._gets = Gets(self._loop, self._load_each)
+        self.read_ahead = ReadAhead(lambda: self.driver.values.trip)
         self.gate = Gate()
         self._stopped = False
         self.has_left = False  # it may have heard so from the others, and never apply it
@@ -458,8 +461,14 @@ class Node:
             return [await self._gets.load(values[0])]
         found: dict[CodedValue, bytes] = {}
         for group in groups(values):
-            found |= await self._load_group(group, background=background)
+            with self._timing(group) if self.driver.values.trip else nullcontext():
+                found |= await self._load_group(group, background=background)
         return [found[value] for value in values]
+
+    def _timing(self, values: Sequence[CodedValue]) -> AbstractContextManager[None]:
+        cache = self.driver.values.cache
+        lacking = [value.length for value in values if value.digest not in cache]
+        return self.read_ahead.loading(sum(lacking))
 
     def fetch(self, value: CodedValue, done: Done) -> None:
         """As `load`, of one value: `done` is called once, in a later turn of the loop."""

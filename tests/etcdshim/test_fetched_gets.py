@@ -4,6 +4,7 @@ import pytest
 
 from etcdshim.api import values
 from etcdshim.http2 import frames
+from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Put
@@ -107,3 +108,11 @@ async def test_it_is_timed_once_when_it_ends(count):
     assert sum(timed) == 0
     client.backend.give()
     assert sum(timed) == count
+
+
+async def test_a_backend_that_can_only_load_goes_on_working(monkeypatch):
+    monkeypatch.delattr(Fetching, "fetch")
+    monkeypatch.delattr(MemoryBackend, "fetch")
+    client = await connected()
+    (stream,) = client.call(get(b"1"))
+    assert response((await client.settle())[stream]).kvs[0].value == b"1" * SIZE

@@ -22,6 +22,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.watches import events as watch_events
 from etcdshim.watches import history, hub
 from racos.mvcc.command import CodedValue, DeleteRange, Put, Txn
+from racos.read_ahead import ReadAhead
 from tests.etcdshim.fakes import Server, WatchClient, told_at_once
 
 KEYS = (b"a", b"ab", b"b", b"c")
@@ -187,7 +188,7 @@ CROWDED = {
 @pytest.mark.parametrize("crowded", [False, True], ids=["quiet", "crowded"])
 @pytest.mark.parametrize("events_per_step", [1000, 1])
 @pytest.mark.parametrize("compacting", [False, True])
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(14))
 async def test_every_watcher_gets_its_events_once_in_order(
     seed: int,
     compacting: bool,
@@ -201,6 +202,7 @@ async def test_every_watcher_gets_its_events_once_in_order(
         monkeypatch.setattr(hub, name, value)
     rng = random.Random(seed)
     backend = LateBackend(rng)
+    backend.read_ahead = ReadAhead(lambda: 0.04 * (seed >= 10))
     server = Server(backend, Services(backend, TIGHT))
     log: list[Change] = []
     async with server.watch() as one, server.watch() as two:

@@ -20,6 +20,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.kv_pb2 import Event, KeyValue
 from etcdshim.pb.rpc_pb2_grpc import KVStub, WatchStub
 from tests.robustness.old_lists import PAGE, PATIENCE_SECONDS, Client, print_row, side_by_side
+from tests.robustness.whole_reads import timed
 
 KEYS = 30_000
 TOGETHER = 10  # puts of a transaction that fills the store
@@ -51,6 +52,17 @@ class Store:
         seconds = time.perf_counter() - begun
         self._check(found, KEYS)
         return seconds
+
+    def stream(self, member: grpc.Channel) -> float:
+        begun, request = time.perf_counter(), pb.RangeRequest(key=b"/", range_end=b"0")
+        parts = KVStub(member).RangeStream(request, timeout=PATIENCE_SECONDS)
+        found = [kv for part in parts for kv in part.range_response.kvs]
+        seconds = time.perf_counter() - begun
+        self._check(found, KEYS)
+        return seconds
+
+    def backup(self, member: grpc.Channel) -> float:
+        return timed("a backup", member)[0]
 
     def history(self, member: grpc.Channel) -> float:
         begun = time.perf_counter()
@@ -108,6 +120,8 @@ def watching(member: grpc.Channel, **fields: object) -> Iterator[Iterator[Event]
 READS = {
     "a watch from the first revision": Store.history,
     "a list in pages of 500": Store.pages,
+    "a list as a stream": Store.stream,
+    "a backup": Store.backup,
     "an event with the previous value": Store.event,
 }
 

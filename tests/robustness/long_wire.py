@@ -3,6 +3,7 @@ read from one device, and later written to another. Unlike behind a proxy, TCP s
 
 from __future__ import annotations
 
+import errno
 import random
 import select
 import socket
@@ -23,6 +24,14 @@ def plug(device: str) -> socket.socket:
     end.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8 << 20)
     end.bind((device, _ALL_PROTOCOLS))
     return end
+
+
+def _send(end: socket.socket, frame: bytes) -> None:
+    try:
+        end.send(frame)
+    except OSError as error:
+        if error.errno != errno.ENOBUFS:  # the queue of a narrow device is full: the frame is lost
+            raise
 
 
 class LongWire:
@@ -47,7 +56,7 @@ class LongWire:
             while under_way and under_way[0][0] <= time.monotonic():
                 _, end, frame = under_way.popleft()
                 if self._source.random() >= self.loss:
-                    end.send(frame)
+                    _send(end, frame)
 
     def close(self) -> None:
         self._is_closed = True

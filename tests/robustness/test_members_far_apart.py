@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import platform
+import random
 import re
 import statistics
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.pb.rpc_pb2_grpc import KVStub
+from racos.core.trips import AGAIN_SECONDS, SAMPLES
+from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.client import Client
 from tests.robustness.history import Outcome
@@ -76,3 +83,23 @@ async def test_packets_that_one_member_loses_are_soon_sent_again() -> None:
     print(f"{len(took)} calls, 99 % within {took[-len(took) // 100]:.3f} s")
     if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) >= (6, 15):
         assert_time(took[-len(took) // 100], 0.1, "all but the slowest of 100 calls, seconds")
+
+
+def test_a_long_list_does_not_take_a_round_trip_for_each_part() -> None:
+    puts = [
+        pb.PutRequest(key=b"%03d" % number, value=random.Random(number).randbytes(100_000))
+        for number in range(200)
+    ]
+    cluster = DistantCluster(3)
+    with cluster.connect((DELAY,)), cluster:
+        measured = time.monotonic() + SAMPLES * AGAIN_SECONDS
+        with channel(cluster.endpoint("n1")) as to, ThreadPoolExecutor(20) as writers:
+            list(writers.map(partial(KVStub(to).Put, timeout=PATIENCE), puts))
+        time.sleep(max(0.0, measured - time.monotonic()))
+        with channel(cluster.endpoint("n2")) as to:
+            begun = time.monotonic()
+            parts = list(KVStub(to).RangeStream(pb.RangeRequest(key=b"0", range_end=b":"), 60))
+            trips = (time.monotonic() - begun) / (2 * DELAY)
+    found = [kv.value for part in parts for kv in part.range_response.kvs]
+    assert found == [put.value for put in puts]
+    assert_time(trips / len(parts), 0.5, "round trips for each part")
