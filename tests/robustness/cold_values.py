@@ -1,7 +1,8 @@
 """`python -m tests.robustness.cold_values --size 4096`: reads of more values than a cache holds.
 
 Racos and etcd run side by side with the same 30,000 keys. Their values differ, as a cache keeps
-equal ones once, and were put in no order. Each member is asked in turn; every value is checked.
+equal ones once, and were put in no order. Each member is asked in turn; values are checked,
+but for those of a backup.
 """
 
 from __future__ import annotations
@@ -131,7 +132,13 @@ def main() -> None:
         stores = list(map(Store, clients))
         for name, read in READS.items():
             turns = zip(*[store.members for store in stores], strict=True)
-            seconds = [list(map(read, stores, members)) for members in turns]
+            try:
+                seconds = [list(map(read, stores, members)) for members in turns]
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.UNIMPLEMENTED:
+                    raise
+                print(f"{name}: this etcd has no such call")
+                continue
             print_row(name, *map(median, zip(*seconds, strict=True)))
 
 
