@@ -40,7 +40,7 @@ from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.command import Range
 from racos.mvcc.errors import Compacted
-from racos.read_ahead import Pipeline
+from racos.read_ahead import Pipeline, Work
 
 _CODES: dict[int, str] = {
     Code.INVALID_ARGUMENT: "InvalidArgument",
@@ -53,7 +53,7 @@ _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual p
 _CREATED = pb.WatchResponse(created=True).SerializeToString()
 _CANCELED = pb.WatchResponse(canceled=True).SerializeToString()
 
-_Entry: TypeAlias = bytes | Answer | None  # the last: the next answer of the pipeline
+_Entry: TypeAlias = bytes | Answer | None  # the last: the next messages of the pipeline, if any
 
 
 class WatchSession:
@@ -84,6 +84,7 @@ class WatchSession:
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
         self._pipeline: Pipeline[list[bytes]] = Pipeline(values.read_ahead(backend))
+        self._fresh: list[Answer] | None = None  # of this turn, if the pipeline is to load them
         self._one_by_one = 0  # so many more answers are loaded each by itself
         self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
@@ -111,7 +112,15 @@ class WatchSession:
     def put_answer(self, watcher: Watcher, answer: Answer | bytes) -> None:
         """Queue events for one of this stream's watchers."""
         watcher.quiet = False
-        self._put(answer, len(answer) if isinstance(answer, bytes) else answer.size)
+        if isinstance(answer, bytes):
+            self._put(answer, len(answer))
+            return
+        if self._fresh is not None:
+            self._fresh.append(answer)
+        elif self._pipeline.has_room:
+            self._fresh = [answer]
+            self._begin(partial(self._load_fresh, self._fresh), answer.size)
+        self._put(answer, answer.size)
 
     def fall_behind(self, watcher: Watcher) -> None:
         """A watcher the hub had no room for; it is out of the hub's index, its position is set."""
@@ -325,6 +334,20 @@ class WatchSession:
             await self._load_ahead()
         return await entry.encode(self._backend)
 
+    def _begin(self, work: Work[list[bytes]], size: int) -> None:
+        self._pipeline.begin(work, size)
+        self._put(None, 0)  # the pipeline bounds its bytes
+
+    async def _load_fresh(self, fresh: list[Answer]) -> list[bytes]:
+        """Their values do not wait for those under way. The answers follow in the outbox."""
+        self._fresh = None
+        if len(fresh) > _FEW_ANSWERS:
+            await others_first()
+        answers = of_one_step(fresh, self._limits.watch_catch_up_bytes)
+        with suppress(BackendFailure):  # it comes again, when the events before it are sent
+            await encode_all([form for each in answers for form in each.missing()], self._backend)
+        return []
+
     async def _encode(self, answer: Answer) -> list[bytes]:
         await others_first()  # many streams may have been given one at once
         return await answer.encode(self._backend)
@@ -391,8 +414,7 @@ class WatchSession:
     def _put_history(self, watcher: Watcher, answer: Answer) -> None:
         if self._pipeline.has_room and answer.size <= self._limits.watch_outbox_bytes:
             watcher.quiet = False
-            self._pipeline.begin(partial(self._encode, answer), answer.size)
-            self._put(None, 0)  # the pipeline bounds its bytes
+            self._begin(partial(self._encode, answer), answer.size)
         else:
             self.put_answer(watcher, answer)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import AsyncExitStack, suppress
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -11,10 +12,11 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
 from racos.errors import Corrupt, RequestTimedOut
 from racos.mvcc.command import Put
-from racos.read_ahead import BYTES_MAX, BYTES_MIN, PIECES_MAX, ReadAhead
+from racos.read_ahead import BYTES_MAX, BYTES_MIN, PIECES_MAX, Pipeline, ReadAhead
 from tests.etcdshim.test_maintenance import Backup
 from tests.etcdshim.test_overload import served
 from tests.etcdshim.test_range_stream import ALL, in_parts
+from tests.etcdshim.test_watch_values import events, put
 
 MIB, TRIP = 1 << 20, 0.04
 COUNT, SIZE = 130, 128 << 10
@@ -48,6 +50,15 @@ async def test_what_was_asked_for_before_has_come_in_that_time_too():
     far = ReadAhead(lambda: TRIP)
     with far.loading(MIB):
         assert after(far, MIB, 0.05) == 4 * MIB
+
+
+async def test_what_is_done_is_handed_out_at_once_and_makes_room():
+    pipeline = Pipeline(far := ReadAhead(lambda: TRIP))
+    after(far, BYTES_MAX, TRIP)
+    for number in range(20):
+        due = await pipeline.add(partial(asyncio.sleep, 0, number), MIB)
+        assert due == ([number - 1] if number else [])
+        await settle()
 
 
 def filled(window, count=COUNT, size=SIZE, **limits):
@@ -187,6 +198,37 @@ async def test_the_events_before_damage_are_sent(harm):
         await client.create(**ALL, start_revision=1)
         assert (await client.error()).code == Code.DATA_LOSS
         assert sum(len(answer.events) for answer in await client.settle()) == 24
+
+
+async def test_the_values_of_new_events_are_asked_for_turn_by_turn():
+    server, coming = filled(MIB, count=0), []
+    usual = server.backend.load
+
+    async def load(values):
+        coming.append(asyncio.Event())
+        await coming[-1].wait()
+        return await usual(values)
+
+    server.backend.load = load
+    async with server.watch() as client:
+        await client.create(key=b"k")
+        for _ in range(3):
+            values = put(server, 5)
+            await settle()
+        assert len(coming) == 3
+        for come in coming:
+            come.set()
+            assert [event.kv.value for event in await events(client, 5)] == values
+
+
+async def test_new_events_before_a_lost_value_are_sent():
+    server = filled(MIB, count=0)
+    lose(server, 6)
+    async with server.watch() as client:
+        await client.create(key=b"k")
+        put(server, 10)
+        assert (await client.error()).code == Code.DATA_LOSS
+        assert len(await client.settle()) == 6
 
 
 async def test_a_piece_of_history_takes_one_round_trip():
