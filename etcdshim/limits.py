@@ -25,7 +25,7 @@ class Limits:
     watch_progress_jitter: float = 0.1  # part of the interval by which it varies
 
     # A watch stream whose reader is slower than the writes keeps at most this much; what is beyond
-    # is read from the history again when there is room.
+    # is read from the history again when there is room. `racos.read_ahead` has bounds of its own.
     watch_outbox_bytes: int = 2048 * KIB
     watch_outbox_entries: int = 1000
     watch_catch_up_revisions: int = 1000  # revisions joined in one answer when reading history
