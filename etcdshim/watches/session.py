@@ -344,7 +344,7 @@ class WatchSession:
         if len(fresh) > _FEW_ANSWERS:
             await others_first()
         answers = of_one_step(fresh, self._limits.watch_catch_up_bytes)
-        with suppress(BackendFailure):  # it comes again, when the events before it are sent
+        with suppress(*BackendFailure):  # it comes again, when the events before it are sent
             await encode_all([form for each in answers for form in each.missing()], self._backend)
         return []
 
