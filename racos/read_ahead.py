@@ -72,12 +72,11 @@ class ReadAhead:
 class Pipeline(Generic[T]):
     """The pieces of one reader, in order. A failure is raised in its piece's turn. Close it."""
 
-    __slots__ = ("_begun", "_common", "_size")
+    __slots__ = ("_begun", "_common")
 
     def __init__(self, common: ReadAhead) -> None:
         self._common = common
         self._begun: list[tuple[asyncio.Task[T], int]] = []
-        self._size = 0
 
     @property
     def has_room(self) -> bool:
@@ -86,7 +85,7 @@ class Pipeline(Generic[T]):
             common.under_way < common.window
             and common.pieces < PIECES_MAX
             and len(self._begun) < PIECES_MAX // 2
-            and self._size < BYTES_MAX
+            and sum([size for _, size in self._begun]) < BYTES_MAX
         )
 
     async def add(self, work: Work[T], size: int, *, is_last: bool = False) -> list[T]:
@@ -104,7 +103,6 @@ class Pipeline(Generic[T]):
         task = asyncio.get_running_loop().create_task(work())
         task.add_done_callback(partial(self._ended, size))
         self._begun.append((task, size))
-        self._size += size
         self._common.under_way += size
         self._common.pieces += 1
 
@@ -129,7 +127,6 @@ class Pipeline(Generic[T]):
             self._drop()
 
     def _drop(self) -> None:
-        task, size = self._begun.pop(0)
+        task, _ = self._begun.pop(0)
         task.cancel()
-        self._size -= size
         self._common.pieces -= 1
