@@ -10,6 +10,7 @@ import pytest
 from etcdshim.errors import Code
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
+from etcdshim.watches.session import WatchSession
 from racos.errors import Corrupt, RequestTimedOut
 from racos.mvcc.command import Put
 from racos.read_ahead import BYTES_MAX, BYTES_MIN, PIECES_MAX, Pipeline, ReadAhead
@@ -229,6 +230,17 @@ async def test_new_events_before_a_lost_value_are_sent():
         put(server, 10)
         assert (await client.error()).code == Code.DATA_LOSS
         assert len(await client.settle()) == 6
+
+
+async def test_who_was_sent_history_gets_no_progress_notice_in_that_interval():
+    server = filled(MIB, count=1)
+    with patch.object(WatchSession, "_arm_progress_timer", autospec=True) as armed:
+        async with server.watch() as client:
+            await client.create(**ALL, start_revision=1, progress_notify=True)
+            assert (await client.next()).events
+            for notices in (0, 1):
+                armed.call_args.args[0]._tick()
+                assert len(await client.settle()) == notices
 
 
 async def test_a_piece_of_history_takes_one_round_trip():

@@ -14,6 +14,7 @@ from racos.core.trips import AGAIN_SECONDS, SAMPLES
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Put, Result
 from racos.node.fragments.healer import Healing
+from racos.node.fragments.placement import FETCHED
 from racos.node.requests.batcher import BEHIND_ROUNDS
 from tests.node.batches import put_together, stored, without_caches
 from tests.node.cluster import Cluster, Outcome
@@ -180,3 +181,21 @@ def test_many_batches_are_healed_in_each_round_trip_though_clients_read(size, at
     assert (left[0], left[-1]) == (100, 0)
     most = max(before - after for before, after in pairwise(left))
     assert at_once <= most <= at_once + 2, "what a client has asked for comes sooner"
+
+
+@pytest.mark.slow
+def test_between_near_members_four_batches_are_healed_at_a_time():
+    cluster = Cluster(3, 1, 2)
+    cluster.run(0.1)
+    cluster.crash(1)
+    for number in range(10):
+        cluster.do(0, Put(b"%d" % number, random.Random(number).randbytes(300)))
+    driver = cluster.start(1)
+    driver.healer.limits = Healing(bytes_per_second=0)
+    assert caught_up(measured(cluster))
+    cluster.pause(0)
+    cluster.pause(2)
+    driver.healer.limits = Healing()
+    cluster.run(0.2)
+    standings = [driver.healer.standing(each) for each in driver.healer.holdings.missing]
+    assert (len(standings), standings.count(FETCHED)) == (10, 4)
