@@ -98,6 +98,7 @@ class Backend(Protocol):
     """A store as one member sees it. Futures fail with StoreError or the errors of this module.
 
     One whose values may be far away has a `read_ahead`, too (`racos.read_ahead.ReadAhead`).
+    One that frees values has `keeping_values`, as `racos.node.node.Node` does.
     """
 
     cluster_id: int  # u64, constant

@@ -103,6 +103,7 @@ class NodeBackend:
         self.member_id = node.member_id
         self.gate = node.gate
         self.read_ahead = node.read_ahead
+        self.keeping_values = node.keeping_values
         # Straight through: these are on every request's way.
         self.propose: Callable[[Command], asyncio.Future[Result]] = node.propose
         self.submit: Callable[[Command, Waiting], None] = node.submit

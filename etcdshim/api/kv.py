@@ -266,11 +266,12 @@ class KvService:
         return self._responses.txn(result, await self._load(result))
 
     async def _long(self, result: RangeResult | DeleteResult | TxnResult) -> Reply:
-        await answer_size.check(result, self._limits)
-        header = self._headers.encoded(result.revision)
-        is_repeated = isinstance(result, RangeResult) and self.repeated.note(result)
-        repeated = self.repeated if is_repeated else None
-        return await long_answers.answer(self._backend, header, result, repeated)
+        with values.keeping(self._backend):
+            await answer_size.check(result, self._limits)
+            header = self._headers.encoded(result.revision)
+            is_repeated = isinstance(result, RangeResult) and self.repeated.note(result)
+            repeated = self.repeated if is_repeated else None
+            return await long_answers.answer(self._backend, header, result, repeated)
 
     async def _load(self, result: Result) -> convert.Loaded:
         return await values.load_all(self._backend, result)

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Final, TypeVar
 
-from etcdshim.api import answer_size
+from etcdshim.api import answer_size, values
 from etcdshim.api.large_answers import LargeAnswers
 from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
@@ -69,7 +69,8 @@ class LongLists:
         if keys <= KEYS_PER_STEP:
             return await self.serve_short(await read(), read, answer, call)
         async with self._take(keys, call):
-            return await answer(await read())
+            with values.keeping(self._backend):  # a compaction may come between its steps
+                return await answer(await read())
 
     async def serve_short(
         self,

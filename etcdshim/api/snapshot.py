@@ -10,7 +10,7 @@ from etcdshim.accounts.access import Access
 from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.long_work import others_first, view_of
-from etcdshim.api.values import read_ahead
+from etcdshim.api.values import keeping, read_ahead
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure, Refusal, translate
 from etcdshim.pb import rpc_pb2 as pb
@@ -57,7 +57,8 @@ class SnapshotService:
             )
         self._sending += 1
         try:
-            await self._send(snapshot, stream)
+            with keeping(self._backend):
+                await self._send(snapshot, stream)
         except BackendFailure as failure:
             log.warning("snapshot.failed revision=%d: %s", snapshot.revision, failure)
             raise translate(failure) from failure

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from types import MappingProxyType
 
@@ -27,6 +28,11 @@ def read_ahead(backend: Backend) -> ReadAhead:
     return getattr(backend, "read_ahead", _NEAR)
 
 
+def keeping(backend: Backend) -> AbstractContextManager[None]:
+    """For a read that may take long: meanwhile no compaction takes its values away."""
+    return getattr(backend, "keeping_values", nullcontext)()
+
+
 async def load(backend: Backend, wanted: Iterable[CodedValue]) -> Mapping[CodedValue, bytes]:
     """The bytes of all `wanted` values; does not suspend when they are all in memory.
 
@@ -48,7 +54,10 @@ async def load(backend: Backend, wanted: Iterable[CodedValue]) -> Mapping[CodedV
 async def load_all(backend: Backend, result: Result) -> Loaded:
     """As `load`, of all that an answer with this result needs."""
     wanted = coded_values(result)
-    return await load(backend, wanted) if wanted else NOTHING
+    if not wanted:
+        return NOTHING
+    with keeping(backend) if len(wanted) > 1 else nullcontext():  # each may take its five seconds
+        return await load(backend, wanted)
 
 
 class Fetches:

@@ -12,7 +12,7 @@ what the other replicas say, time, and the end. `racos.node.assembly` says what 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from math import inf
 from operator import attrgetter
@@ -591,6 +591,10 @@ class Driver:
                 values, done, absent, background=background, is_admitted=is_admitted
             )
 
+    def keeping_values(self) -> AbstractContextManager[None]:
+        """Meanwhile all members keep the values that can be read now, whatever is compacted."""
+        return self.keeper.long_reads.reading(self._applied_upto())
+
     def load_each(self, readers: ManyReaders) -> None:
         """As `load`, for readers of one value each."""
         with self._outbound.bundling() if len(readers.by_value) > 1 else nullcontext():
@@ -619,7 +623,7 @@ class Driver:
     def _greet(self, hello: wire.Hello) -> None:
         """What the others should know of this member has changed."""
         self._hello = hello
-        for peer in bits(self.connected):
+        for peer in bits(self.connected | self.guests.linked):
             self._outbound.tell(peer, hello)
 
     def _tell(self, first: int, last: int) -> None:
@@ -858,11 +862,19 @@ class Driver:
         self._background.ask(now)
         if now - self._swept_at >= SWEEP_SECONDS:
             self._swept_at = now
+            self._share_long_reads(live, now)
             self._sweep(now)
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
                 self._tell_of_space(self._hello)
                 self._follow_distance(live)
+
+    def _share_long_reads(self, live: int, now: float) -> None:
+        reads, hellos = self.keeper.long_reads, self.hellos
+        heard = [*bits(live), *self.guests.heard()]
+        reads.hear({peer: hellos[peer].reads_from for peer in heard if peer in hellos}, now)
+        if self._hello is not None and self._hello.reads_from != reads.own:
+            self._greet(self._hello._replace(reads_from=reads.own))
 
     def _follow_distance(self, live: int) -> None:
         """A value needs the nearest members; a batch all that are waited for."""

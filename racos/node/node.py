@@ -486,6 +486,10 @@ class Node:
         self.driver.load(values, partial(resolve, future), background=background)
         return future
 
+    def keeping_values(self) -> AbstractContextManager[None]:
+        """Meanwhile `load` gives the values that can be read now, whatever is compacted."""
+        return self.driver.keeping_values()
+
     def view(self) -> View:
         """The store as it is now, to be read while writes go on; see `range`. Close it."""
         if not self.driver.proof.proven:

@@ -239,6 +239,9 @@ class Guests:
         """Below it all guests have applied everything, as far as they are there."""
         return min([guest.frontier for _, guest in self._there()], default=1 << 62)
 
+    def heard(self) -> list[int]:
+        return [peer for peer, _ in self._there()]
+
     def in_step(self, positions: int) -> Iterable[int]:
         """Those of this generation that have applied all but so many slots."""
         least = max(1, self._driver.replica.window.frontier - positions)

@@ -31,9 +31,10 @@ from racos.storage.log import Log, Place
 
 __all__ = ["Catalog", "Unreadable"]
 
-GRACE_SECONDS = 15.0  # above the time a read may take
+GRACE_SECONDS = 15.0  # above the time a get may take; see `long_reads` for others
 NAMED_AT_ONCE = 200  # entries of the index, for the scrubber
 LOADED_AT_ONCE = 2000  # entries of the index looked at in one go, after a start
+FREED_AT_ONCE = 2000  # batches: after a backup very many may be due
 
 
 class _Dying(NamedTuple):
@@ -207,18 +208,27 @@ class Catalog:
             self.serving[place.segment] += 1
         self.dead.append(position)
 
-    def free(self, passed: int) -> None:
+    @property
+    def dying(self) -> int:
+        """So many dead batches are still served."""
+        return len(self._dying)
+
+    def free(self, passed: int) -> int:
         """Forget dead batches after their time, if what killed them lies below `passed`: every
         replica that is behind it will take the state and not apply what needed the value.
+        Returns the position that killed the last of them, or -1.
         """
-        while self._dying:
+        killed_by = -1
+        for _ in range(min(len(self._dying), FREED_AT_ONCE)):
             position, dying = next(iter(self._dying.items()))
             if dying.until > self.now or dying.killed_by >= passed:
-                return
+                break
+            killed_by = dying.killed_by
             del self._dying[position]
             self._dropped.batches.pop(position, None)
             for place in dying.entry.spans():
                 self.serving[place.segment] -= 1
+        return killed_by
 
     # -- reading -----------------------------------------------------------------------------------
 

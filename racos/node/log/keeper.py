@@ -23,6 +23,7 @@ from racos.node.log.cleaner import Cleaner, SpaceStatistics
 from racos.node.log.descriptors import Descriptors
 from racos.node.log.holds import Holds
 from racos.node.log.known_damage import KnownDamage
+from racos.node.log.long_reads import LongReads
 from racos.node.log.records import values_per_fragment
 from racos.node.log.retention import Retention
 from racos.node.log.writer import LogWriter
@@ -62,6 +63,7 @@ class Keeper:
         "descriptors",
         "forgets",
         "is_cramped",
+        "long_reads",
         "may_hold",
         "receiver",
         "retention",
@@ -93,8 +95,9 @@ class Keeper:
         self._replayed = False  # all of the log that a start reads
         self._applied = read_applied(common.shelf).position  # below it the index has all applied
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
-        self.may_hold = True  # there is disk to spare for `_holds`
+        self.may_hold = True  # there is disk to spare for `_holds` and `long_reads`
         self._holds = Holds()
+        self.long_reads = LongReads(common.report)
         self.forgets = kit.forgets
         self.descriptors = Descriptors(common, catalog, writer)
         self.configs = configs
@@ -248,14 +251,14 @@ class Keeper:
         """
         catalog, retention, last = self.catalog, self.retention, self._log.last_segment
         if not self.forgets:
-            catalog.free(everywhere)
+            self.long_reads.free(catalog, everywhere, has_room=self.may_hold)
             return 0
         # A member without a vote counts only while it is heard, and it is not while it installs.
         everywhere = min([everywhere, *self._holds.positions(first_peer=self._total)])
         floor = min(self._applied, self._floor())
         self.sender.end_below(floor)
         catalog.raise_floor(max(floor, min(self._applied, everywhere)))
-        catalog.free(max(catalog.past.floor, everywhere))
+        self.long_reads.free(catalog, max(catalog.past.floor, everywhere), has_room=self.may_hold)
         if retention.reserve_again(self._applied, last):
             self.writer.reserve_again()
         if retention.advance(self._shelf, self._applied, last):

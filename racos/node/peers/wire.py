@@ -85,6 +85,7 @@ class Hello(NamedTuple):
     repacks: bool = False  # these two: see racos.node.fragments.repacker
     lacks_room: bool = False
     parcels: bool = True  # ParcelRequest
+    reads_from: int = 0  # see racos.node.log.long_reads
 
 
 class Behind(NamedTuple):
@@ -318,7 +319,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.sync_micros, frame.hello.trip_micros = hello.sync_micros, hello.trip_micros
     frame.hello.pause_micros, frame.hello.runs = hello.pause_micros, hello.runs
     frame.hello.repacks, frame.hello.lacks_room = hello.repacks, hello.lacks_room
-    frame.hello.parcels = hello.parcels
+    frame.hello.parcels, frame.hello.reads_from = hello.parcels, hello.reads_from
     frame.hello.SetInParent()
 
 
@@ -605,7 +606,8 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
     later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room, hello.parcels
-    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later)]
+    reads = hello.reads_from
+    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later, reads)]
 
 
 def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:

@@ -1,0 +1,64 @@
+"""Backups and lists under way, here and at other members: dead batches are kept for them.
+
+Their values lie on k members, and each of these frees by itself what a compaction has dropped. So a
+member says in its greeting where it stood when its oldest such read began.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Final
+
+from racos.node.log.catalog import Catalog
+
+SILENT_SECONDS: Final = 30.0  # so long the word of a member stands that is not heard any more
+BATCHES_MAX: Final = 250_000  # dead ones are in memory: nearly 1 KiB each
+_NEVER: Final = 1 << 62
+
+
+class LongReads:
+    """One per driver."""
+
+    __slots__ = ("_given_up", "_others", "_own", "_report")
+
+    def __init__(self, report: Callable[[str], None]) -> None:
+        self._report = report
+        self._own: list[int] = []  # positions
+        self._others: dict[int, tuple[int, float]] = {}  # by peer: a position, and when it was said
+        self._given_up = 0  # the position of the read of which that was said last
+
+    @contextmanager
+    def reading(self, position: int) -> Iterator[None]:
+        """Meanwhile somebody here wants the values that there were with all below it applied."""
+        position = max(position, 1)
+        self._own.append(position)
+        try:
+            yield
+        finally:
+            self._own.remove(position)
+
+    @property
+    def own(self) -> int:
+        """What to tell the others; 0 if nobody reads."""
+        return min(self._own, default=0)
+
+    def hear(self, said: Mapping[int, int], now: float) -> None:
+        """`own` of each member that is heard now."""
+        others = self._others | {peer: (position, now) for peer, position in said.items()}
+        self._others = {
+            peer: (position, at)
+            for peer, (position, at) in others.items()
+            if position and now - at < SILENT_SECONDS
+        }
+
+    def free(self, catalog: Catalog, passed: int, *, has_room: bool) -> None:
+        """As `Catalog.free`, but what a read may want stays, as long as there is room for it."""
+        others = [position for position, _ in self._others.values()]
+        wanted = min([*self._own, *others], default=_NEVER)
+        if has_room and catalog.dying <= BATCHES_MAX:
+            catalog.free(min(passed, wanted))
+        elif catalog.free(passed) >= wanted and wanted != self._given_up:
+            self._given_up = wanted
+            why = f"there are over {BATCHES_MAX} batches" if has_room else "the disk is nearly full"
+            self._report(f"space.not_kept: a backup or a long list may fail for old values: {why}")
