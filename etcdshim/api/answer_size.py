@@ -16,7 +16,7 @@ from etcdshim.rpc.asgi import GrpcError
 from racos.mvcc.command import DeleteResult, KeyValue, PutResult, RangeResult, Result, TxnResult
 from racos.mvcc.listing import Listing
 
-__all__ = ["check", "estimate"]
+__all__ = ["check", "estimate", "of_keys"]
 
 _KEYS_PER_STEP: Final = 1024
 _SAMPLED: Final = 16  # keys of a list
@@ -47,6 +47,11 @@ def estimate(result: Result) -> int:
         sample = slice(None, None, len(kvs) // _SAMPLED + 1)
         size += _size(kvs, sample) * len(kvs) // len(range(len(kvs))[sample])
     return size
+
+
+def of_keys(kvs: Sequence[KeyValue]) -> int:
+    """The bytes of these keys and their values."""
+    return _size(kvs, slice(None))
 
 
 def _lists(result: Result) -> Iterator[Sequence[KeyValue]]:

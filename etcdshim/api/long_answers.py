@@ -29,7 +29,7 @@ from racos.mvcc.listing import Listing
 from racos.read_ahead import Pipeline
 from racos.varint import varint
 
-__all__ = ["answer", "in_txn", "is_long", "keys"]
+__all__ = ["answer", "finished", "in_txn", "is_long", "keys"]
 
 _FEW_KEYS: Final = 16  # so many are never long, whatever their size: each is within a request's
 _PIECE_KEYS: Final = 512
@@ -76,7 +76,7 @@ async def _fields(
     """All but the header."""
     if isinstance(result, RangeResult):
         if result.finish is not None:
-            result = await _finished(backend, result, result.finish)
+            result = await finished(backend, result, result.finish)
         counts = pb.RangeResponse(more=result.more, count=result.count).SerializeToString()
         return [*await keys(backend, convert.KVS_TAG, result.kvs, repeated), counts]
     if isinstance(result, DeleteResult):
@@ -102,7 +102,7 @@ def in_txn(result: _WithKeys, fields: Sequence[bytes]) -> list[bytes]:
     return _field(_RESPONSES, _field(_KINDS[type(result)], whole))
 
 
-async def _finished(backend: Backend, result: RangeResult, request: Range) -> RangeResult:
+async def finished(backend: Backend, result: RangeResult, request: Range) -> RangeResult:
     """In the order of its values, of which only those stay in memory that may be in the answer."""
     kept: list[KeyValue] = []
 

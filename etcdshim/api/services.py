@@ -68,7 +68,7 @@ class Services:
         self.access = access = Access(backend, tokens)
         self._passwords = passwords or Passwords()
         self._kv = KvService(backend, limits, headers, access)
-        self._range_stream = RangeStreamService(backend, headers, access)
+        self._range_stream = RangeStreamService(backend, limits, headers, access)
         self._plain = plain_routes(backend, limits, headers, access, self._kv)
         self._watch = WatchService(backend, limits, headers, access)
         self.watchers = self._watch.count

@@ -22,6 +22,7 @@ from etcdshim.rpc.wire import (
     Receive,
     Send,
     frame,
+    frame_head,
     pack_prefix,
 )
 
@@ -182,19 +183,23 @@ class Stream(Call):
         _wake(self._room)
         return self._requests.popleft()
 
-    async def send(self, message: Message | bytes) -> None:
+    async def send(self, message: Message | InParts | bytes) -> None:
         """Send one response; bytes are a message already serialized.
 
         Waits while the client's window is full. Raises GrpcError when the call is over.
         """
         self.sent += 1
-        body = frame(message if isinstance(message, bytes) else message.SerializeToString())
+        if isinstance(message, InParts):
+            body = b"".join([frame_head(sum(map(len, message.parts))), *message.parts])
+        else:
+            body = frame(message if isinstance(message, bytes) else message.SerializeToString())
         if len(body) <= PART_BYTES and not self._lock.locked():
             await self._put(body)
             return
+        whole = body if self._direct is None else memoryview(body)  # ASGI knows bytes only
         async with self._lock:  # parts of two messages must not mix
             for start in range(0, len(body), PART_BYTES):
-                await self._put(body[start : start + PART_BYTES])
+                await self._put(whole[start : start + PART_BYTES])
 
     def send_now(self, message: bytes) -> bool:
         """Send one response, serialized, if nothing has to wait for that; whether it was sent."""
@@ -227,7 +232,7 @@ class Stream(Call):
             self._direct.divert(None)
             self._direct = None
 
-    async def _put(self, body: bytes) -> None:
+    async def _put(self, body: bytes | memoryview) -> None:
         if self.end is not None:
             raise self.end
         self.begun += 1

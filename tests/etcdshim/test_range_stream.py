@@ -9,6 +9,9 @@ from typing import cast
 import pytest
 
 from etcdshim.api.range_stream import PART_BYTES
+from etcdshim.api.services import Services
+from etcdshim.limits import Limits
+from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream, Streaming
 from tests.etcdshim.fakes import FakeStream, Server, make_server
@@ -39,6 +42,10 @@ async def in_parts(server: Server, **fields: object) -> list[pb.RangeResponse]:
     return parts_of(stream)
 
 
+def joined(parts):
+    return pb.RangeResponse.FromString(b"".join(part.SerializeToString() for part in parts))
+
+
 async def filled(count: int, size: int = 8) -> Server:
     server = make_server()
     for number in range(count):
@@ -66,10 +73,7 @@ async def test_all_parts_together_are_the_answer_of_range(target: str) -> None:
         }
         whole = await server.range(pb.RangeRequest(**fields))  # type: ignore[arg-type]
         parts = await in_parts(server, **fields)
-        merged = pb.RangeResponse()
-        for part in parts:
-            merged.MergeFrom(part)
-        assert merged == whole, fields
+        assert joined(parts) == whole, fields
         for part in parts[:-1]:
             assert part.kvs
             assert not part.HasField("header")
@@ -103,9 +107,10 @@ async def test_a_slow_reader_sees_one_revision_whatever_is_written(now: int) -> 
     assert merged == whole
 
 
-async def test_a_compaction_meanwhile_ends_the_list() -> None:
+@pytest.mark.parametrize("target", ["KEY", "MOD"])
+async def test_a_compaction_meanwhile_ends_the_list(target) -> None:
     server = await filled(100)
-    stream, call = begin(server, pb.RangeRequest(**ALL))  # type: ignore[arg-type]
+    stream, call = begin(server, pb.RangeRequest(**ALL, sort_target=target))
     await stream.answers.get()
     stream.reading.clear()
     last = await server.put(b"k", b"")
@@ -136,3 +141,46 @@ async def test_what_is_refused(fields: dict[str, object], code: int, text: str) 
     with pytest.raises(GrpcError) as caught:
         await in_parts(make_server(), **fields)
     assert (caught.value.code, caught.value.message) == (code, text)
+
+
+@pytest.mark.parametrize("target", ["KEY", "MOD"])
+@pytest.mark.parametrize("small", [0, 200])
+@pytest.mark.parametrize("less", [0, 1, 7])
+async def test_no_part_is_large_where_large_values_begin(target, small, less):
+    server = await filled(small)
+    for number in range(12):
+        await server.put(b"kz%02d" % number, bytes([number]) * 300_000)
+    fields = {**ALL, "sort_target": target, "limit": less and small + 12 - less}
+    parts = await in_parts(server, **fields)
+    assert max(part.ByteSize() for part in parts) < 2 * PART_BYTES
+    assert joined(parts) == await server.range(pb.RangeRequest(**fields))
+
+
+async def test_a_value_that_is_larger_than_a_part_comes_alone():
+    parts = await in_parts(await filled(3, 2 * PART_BYTES + 1), **ALL)
+    assert [len(part.kvs) for part in parts] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("size", [7000, 60_000])
+async def test_parts_grow_until_they_are_full(size):
+    parts = await in_parts(await filled(5 * PART_BYTES // size, size), **ALL)
+    assert 0.9 * PART_BYTES < parts[-2].ByteSize() <= PART_BYTES
+
+
+@pytest.mark.parametrize("more", [{}, {"limit": 15}, {"keys_only": True}])
+async def test_coded_values_are_sorted_as_range_sorts_them(more):
+    server, draw = make_server(inline_limit=100), Random(1)
+    for number in range(40):
+        await server.put(b"k%02d" % number, draw.randbytes(5000))
+    fields = {**ALL, "sort_target": "VALUE", **more}
+    assert joined(await in_parts(server, **fields)) == await server.range(pb.RangeRequest(**fields))
+
+
+async def test_a_list_by_value_that_range_could_not_hold_is_refused():
+    backend = MemoryBackend(inline_limit=100)
+    server = Server(backend, Services(backend, Limits(answer_bytes=10_000)))
+    for number in range(20):
+        await server.put(b"k%02d" % number, bytes(1000))
+    assert joined(await in_parts(server, **ALL, sort_target="MOD")).count == 20
+    with pytest.raises(GrpcError, match="larger than max"):
+        await in_parts(server, **ALL, sort_target="VALUE")
