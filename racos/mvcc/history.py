@@ -49,6 +49,7 @@ _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
 _READ_AHEAD_BYTES = 8 << 10  # of such entries; a client that writes alone leaves one for each put
 # Events of several revisions that are made at once; the fewest again if they had so many bytes.
 _REPLAYED_MIN, _REPLAYED_MAX, _REPLAYED_BYTES = 4, 64, 1 << 20
+_SEARCHED_MIN = 16  # revisions, at first: a reader of large values stops after a few
 _PASSED_MAX = 4096  # changes to other keys than a reader wants, about a millisecond
 # What a compaction spares of the versions that its own revision replaced: the small objects that go
 # with a lease they share, or one as large as a request may be. Members compare what is left, so
@@ -253,12 +254,13 @@ class History:
         if keys == EVERY_KEY:
             yield range(first, last + 1)
             return
-        passed = 0
+        passed, count = 0, _SEARCHED_MIN
         while first <= last:
             if first < compacted():
                 raise Compacted(f"revision {first} has been compacted")
             search = self._search_stored if first < self._first_recent else self._search_recent
-            found, first, changes = search(first, last, keys)
+            found, first, changes = search(first, min(last, first + count - 1), keys)
+            count = min(2 * count, _PASSED_MAX) if found else _PASSED_MAX
             yield found
             passed += changes
             if passed >= _PASSED_MAX and first - 1 not in found:

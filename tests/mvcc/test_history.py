@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from racos.mvcc import history
 from racos.mvcc.bounds import bounds_of
 from racos.mvcc.command import Compact, DeleteRange, KeyValue, Load, Put, Range, Txn
 from racos.mvcc.encoding import CHANGES, LIVE, PAST, after, changes_key
@@ -166,3 +167,18 @@ def test_loading_a_large_revision_does_not_copy_its_changes_for_each_of_them():
         return taken
 
     assert seconds(80_000) < 4 * 20 * seconds(4000)
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+@pytest.mark.parametrize("read", [1, 100, 1000])
+def test_little_more_is_searched_than_the_reader_takes(monkeypatch, is_stored, read):
+    store, searched, bisect = Store(), set(), history.bisect_right
+    for key in MANY:
+        store.apply(Put(key))
+    if is_stored:
+        store.commit()
+        store = Store(store.shelf)
+    monkeypatch.setattr(history, "bisect_right", lambda *at: searched.add(at) or bisect(*at))
+    found = store.history(2, store.revision, (b"0", b"9"))
+    assert [next(found)[1][0].kv.key for _ in range(read)] == MANY[:read]
+    assert read <= len(searched) <= 2 * read + 16
