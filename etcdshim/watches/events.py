@@ -7,6 +7,7 @@ what does not (header, events) are encoded apart and joined.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import TypeAlias
 
 from etcdshim.api import key_value, values
@@ -95,6 +96,17 @@ async def encode_all(forms: Sequence[Form], backend: Backend) -> None:
         event.encode(prev_kv, loaded)
 
 
+async def encode_in_steps(
+    forms: Sequence[Form], backend: Backend, step: int = _EVENTS_PER_STEP
+) -> None:
+    """As `encode_all`, so many at a time. One revision may have more than come in a minute."""
+    with values.keeping(backend) if len(forms) > 1 else nullcontext():
+        for start in range(0, len(forms), step):
+            if start:
+                await others_first()
+            await encode_all(forms[start : start + step], backend)
+
+
 def _size(event: Event) -> int:
     size = 0
     for kv in (event.kv, event.prev_kv):
@@ -148,10 +160,8 @@ class Answer:
         if len(missing) > step:  # each step may take a round trip, and far away that counts more
             fit = values.read_ahead(backend).window * self.count // self.size
             step = min(max(step, fit), _EVENTS_PER_TRIP)
-        for start in range(0, len(missing), step):
-            if start:
-                await others_first()
-            await encode_all(missing[start : start + step], backend)
+        if missing:
+            await encode_in_steps(missing, backend, step)
         return self._messages()
 
     @property

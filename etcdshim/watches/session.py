@@ -12,6 +12,7 @@ import random
 from collections import deque
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import TypeAlias
 
 from etcdshim.accounts.access import Access
@@ -31,7 +32,14 @@ from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.rpc.duplex import Duplex
-from etcdshim.watches.events import Answer, encode_all, of_one_step, watch_id_field
+from etcdshim.watches.events import (
+    Answer,
+    Form,
+    encode_all,
+    encode_in_steps,
+    of_one_step,
+    watch_id_field,
+)
 from etcdshim.watches.history import Piece, Sweep
 from etcdshim.watches.hub import Hub, Watcher, Watchers
 from etcdshim.watches.reader import Reader
@@ -48,6 +56,7 @@ _CODES: dict[int, str] = {
     Code.UNAUTHENTICATED: "Unauthenticated",
 }
 _FEW_ANSWERS = 16
+QUEUED_SECONDS = 3.0  # then values are loaded before their turn: dead ones are served for 15 s only
 _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual progress
 # Fields of answers: a message object for each costs more than joining them.
 _CREATED = pb.WatchResponse(created=True).SerializeToString()
@@ -86,6 +95,7 @@ class WatchSession:
         self._pipeline: Pipeline[list[bytes]] = Pipeline(values.read_ahead(backend))
         self._fresh: list[Answer] | None = None  # of this turn, if the pipeline is to load them
         self._one_by_one = 0  # so many more answers are loaded each by itself
+        self._loading_early: asyncio.Task[None] | None = None
         self._duplex = Duplex()  # woken for something to send, to read from history, or the end
         self._room = asyncio.Event()
         self._room.set()
@@ -115,6 +125,8 @@ class WatchSession:
         if isinstance(answer, bytes):
             self._put(answer, len(answer))
             return
+        if self._outbox and self._loading_early is None:
+            self._loading_early = asyncio.create_task(self._load_early())
         if self._fresh is not None:
             self._fresh.append(answer)
         elif self._pipeline.has_room:
@@ -379,6 +391,20 @@ class WatchSession:
         if is_much:
             await admission.wait()
 
+    async def _load_early(self) -> None:
+        """What waits for a slow client may be compacted meanwhile. The outbox counts its bytes in
+        any case; to have all members keep them would let that client fill their disks."""
+        while self._outbox:
+            await asyncio.sleep(QUEUED_SECONDS)
+            await others_first()
+            with suppress(*BackendFailure):  # it comes again, when the events before it are sent
+                await encode_in_steps(self._missing_behind_first(), self._backend)
+        self._loading_early = None
+
+    def _missing_behind_first(self) -> list[Form]:
+        queued = [each for each, _ in islice(self._outbox, 1, None) if isinstance(each, Answer)]
+        return [form for answer in queued for form in answer.missing()]
+
     async def _catch_up(self, *, may_wait: bool = True) -> None:
         """Queue the next piece of history for those behind; who has all of it becomes synced."""
         self._drop_compacted()
@@ -447,6 +473,8 @@ class WatchSession:
             self._progress_timer.cancel()
         for watcher in tuple(self._watchers.values()):
             self._remove(watcher)
+        if self._loading_early is not None:
+            self._loading_early.cancel()
         self._outbox.clear()
         self._pipeline.close()
 

@@ -39,7 +39,7 @@ def test_a_compaction_does_not_end_a_backup():
     with Hasty(3) as cluster, channel(cluster.endpoints()[0]) as writing:
         kv = KVStub(writing)
         answers = [kv.Put(pb.PutRequest(key=b"k", value=value), timeout=10) for value in values]
-        address = cluster.endpoints()[1].removeprefix("http://")
+        address = cluster.endpoints()[1]
         # With its first window, so that the member waits for this reader.
         with grpc.insecure_channel(address, [("grpc.http2.bdp_probe", 0)]) as reading:
             parts = MaintenanceStub(reading).Snapshot(pb.SnapshotRequest(), timeout=60)

@@ -9,6 +9,7 @@ from etcdshim.api.services import Services
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
+from etcdshim.watches import session
 from racos.errors import RequestTimedOut
 from tests.etcdshim.fakes import FakeStream, Server
 from tests.etcdshim.test_range_stream import ALL, in_parts
@@ -82,3 +83,43 @@ async def test_a_read_that_fails_keeps_nothing(read, failure):
     with pytest.raises((GrpcError, asyncio.CancelledError)):
         await READS[read](server)
     assert (backend.kept, backend.readers) == ({True}, 0)
+
+
+async def test_the_values_of_a_large_revision_are_kept_for_a_watcher():
+    server, backend = await filled(300)
+    async with server.watch() as client:
+        await client.create(**ALL, prev_kv=True)
+        await server.delete(b"k", b"l")
+        assert len((await client.next()).events) == 300
+    assert (backend.kept, backend.readers) == ({True}, 0)
+
+
+async def test_a_slow_watcher_gets_what_was_queued_though_its_values_are_gone(monkeypatch):
+    monkeypatch.setattr(session, "QUEUED_SECONDS", 0)
+    server, backend = await filled(0)
+    values = [b"%020d" % number for number in range(6)]
+    async with server.watch() as client:
+        await client.create(**ALL)
+        for _ in range(2):
+            client.stream.reading.clear()
+            for number, value in enumerate(values):
+                backend.failure = RequestTimedOut if number == 2 else None  # for a moment
+                await server.put(b"k", value)
+                assert not await client.settle()
+            assert not backend.readers
+            backend.failure = RequestTimedOut
+            client.stream.reading.set()
+            assert [each.events[0].kv.value for each in await client.settle()] == values
+
+
+async def test_a_slow_watcher_that_leaves_leaves_no_task():
+    server, _ = await filled(0)
+    before = asyncio.all_tasks()
+    async with server.watch() as client:
+        await client.create(**ALL)
+        client.stream.reading.clear()
+        for _ in range(3):
+            await server.put(b"k", bytes(20))
+            await client.settle()
+    await client.settle()
+    assert asyncio.all_tasks() <= before

@@ -6,6 +6,7 @@ member says in its greeting where it stood when its oldest such read began.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
@@ -24,7 +25,7 @@ class LongReads:
 
     def __init__(self, report: Callable[[str], None]) -> None:
         self._report = report
-        self._own: list[int] = []  # positions
+        self._own: Counter[int] = Counter()  # reads by position
         self._others: dict[int, tuple[int, float]] = {}  # by peer: a position, and when it was said
         self._given_up = 0  # the position of the read of which that was said last
 
@@ -32,11 +33,13 @@ class LongReads:
     def reading(self, position: int) -> Iterator[None]:
         """Meanwhile somebody here wants the values that there were with all below it applied."""
         position = max(position, 1)
-        self._own.append(position)
+        self._own[position] += 1
         try:
             yield
         finally:
-            self._own.remove(position)
+            self._own[position] -= 1
+            if not self._own[position]:
+                del self._own[position]
 
     @property
     def own(self) -> int:
