@@ -184,3 +184,10 @@ async def test_a_list_by_value_that_range_could_not_hold_is_refused():
     assert joined(await in_parts(server, **ALL, sort_target="MOD")).count == 20
     with pytest.raises(GrpcError, match="larger than max"):
         await in_parts(server, **ALL, sort_target="VALUE")
+
+
+@pytest.mark.parametrize("target", ["KEY", "MOD"])
+async def test_the_revision_of_the_last_compaction_can_be_listed(target):
+    server = await filled(30)
+    await server.compact(server.backend.revision)
+    assert len(joined(await in_parts(server, **ALL, sort_target=target)).kvs) == 30

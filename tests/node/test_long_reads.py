@@ -144,3 +144,22 @@ def test_a_member_without_a_vote_tells_and_is_told(votes):
         assert [driver.catalog.dying for driver in drivers] == [1] * 4
     cluster.run(0.5)
     assert [driver.catalog.dying for driver in drivers] == [0] * 4
+
+
+def test_of_two_reads_that_began_together_the_longer_one_counts():
+    cluster, _ = filled()
+    with cluster.driver(1).keeping_values():
+        with cluster.driver(1).keeping_values():
+            drop_all(cluster)
+        cluster.run(0.4)
+        assert kept(cluster) == [1, 1, 1]
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_without_a_read_they_still_stay_for_a_member_that_is_behind(has_room):
+    cluster = Cluster(3, 1, 2, space=Space(grace_seconds=0.3))
+    put_together(cluster, 3)
+    cluster.crash(2)
+    cluster.driver(0).keeper.may_hold = has_room
+    drop_all(cluster)
+    assert kept(cluster) == [1, 1]

@@ -14,7 +14,7 @@ from typing import Final
 from racos.node.log.catalog import Catalog
 
 SILENT_SECONDS: Final = 30.0  # so long the word of a member stands that is not heard any more
-BATCHES_MAX: Final = 250_000  # dead ones are in memory: nearly 1 KiB each
+BATCHES_MAX: Final = 250_000  # dead ones are in memory: about 1 KiB each
 _NEVER: Final = 1 << 62
 
 
