@@ -99,7 +99,7 @@ async def encode_all(forms: Sequence[Form], backend: Backend) -> None:
 async def encode_in_steps(
     forms: Sequence[Form], backend: Backend, step: int = _EVENTS_PER_STEP
 ) -> None:
-    """As `encode_all`, so many at a time. One revision may have more than come in a minute."""
+    """As `encode_all`, so many at a time. Those of one revision may take minutes to come."""
     with values.keeping(backend) if len(forms) > 1 else nullcontext():
         for start in range(0, len(forms), step):
             if start:
