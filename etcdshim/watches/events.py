@@ -185,6 +185,10 @@ class Answer:
         return [*marked, b"".join((self._header, self._watch_id, *last))]
 
 
+def missing_of(answers: Iterable[Answer]) -> list[Form]:
+    return [form for answer in answers for form in answer.missing()]
+
+
 def of_one_step(answers: Iterable[Answer], bytes_max: int) -> list[Answer]:
     """The first ones, as many as may be encoded without a pause."""
     chosen: list[Answer] = []

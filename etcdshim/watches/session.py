@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import deque
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -34,9 +35,9 @@ from etcdshim.rpc.asgi import GrpcError, Stream
 from etcdshim.rpc.duplex import Duplex
 from etcdshim.watches.events import (
     Answer,
-    Form,
     encode_all,
     encode_in_steps,
+    missing_of,
     of_one_step,
     watch_id_field,
 )
@@ -357,7 +358,7 @@ class WatchSession:
             await others_first()
         answers = of_one_step(fresh, self._limits.watch_catch_up_bytes)
         with suppress(*BackendFailure):  # it comes again, when the events before it are sent
-            await encode_all([form for each in answers for form in each.missing()], self._backend)
+            await encode_all(missing_of(answers), self._backend)
         return []
 
     async def _encode(self, answer: Answer) -> list[bytes]:
@@ -380,12 +381,11 @@ class WatchSession:
         is_much = len(self._outbox) > _FEW_ANSWERS
         if is_much:
             await admission.wait()
-        queued = (entry for entry, _ in self._outbox if isinstance(entry, Answer))
-        answers = of_one_step(queued, self._limits.watch_catch_up_bytes)
+        answers = of_one_step(self._queued(), self._limits.watch_catch_up_bytes)
         if len(answers) < 2:
             return
         try:
-            await encode_all([form for each in answers for form in each.missing()], self._backend)
+            await encode_all(missing_of(answers), self._backend)
         except BackendFailure:
             self._one_by_one = len(answers) - 1  # the events before that value are still sent
         if is_much:
@@ -398,12 +398,11 @@ class WatchSession:
             await asyncio.sleep(QUEUED_SECONDS)
             await others_first()
             with suppress(*BackendFailure):  # it comes again, when the events before it are sent
-                await encode_in_steps(self._missing_behind_first(), self._backend)
+                await encode_in_steps(missing_of(self._queued(first=1)), self._backend)
         self._loading_early = None
 
-    def _missing_behind_first(self) -> list[Form]:
-        queued = [each for each, _ in islice(self._outbox, 1, None) if isinstance(each, Answer)]
-        return [form for answer in queued for form in answer.missing()]
+    def _queued(self, first: int = 0) -> Iterator[Answer]:
+        return (each for each, _ in islice(self._outbox, first, None) if isinstance(each, Answer))
 
     async def _catch_up(self, *, may_wait: bool = True) -> None:
         """Queue the next piece of history for those behind; who has all of it becomes synced."""
