@@ -9,6 +9,7 @@ import pytest
 
 from racos.core.engine import LANES, QUEUE
 from racos.mvcc.command import Put, Result
+from racos.node.ports import WAKE_SECONDS_MIN
 from racos.node.requests.pacing import ALONE, Pacing, Patience
 from tests.node.cluster import Cluster, Outcome
 
@@ -211,13 +212,25 @@ def practised(cluster: Cluster, seconds: float) -> None:
         pacing.decided(seconds)
 
 
-@pytest.mark.parametrize(("early", "back", "share"), [(0, 9, 0.5), (0, 10, 0.15), (3, 9, 0.5)])
-def test_a_lane_whose_clients_are_all_back_waits_less(early: int, back: int, share: float) -> None:
+@pytest.mark.parametrize(
+    ("is_alone", "early", "back", "share"),
+    [
+        (False, 0, 9, 0.5),
+        (False, 0, 10, 0.15),
+        (False, 3, 9, 0.5),
+        (True, 0, 9, 0.5),
+        (True, 0, 10, 0.0),
+        (True, 3, 9, 0.5),
+    ],
+)
+def test_a_lane_whose_clients_are_all_back_waits_less(is_alone, early, back, share):
     """`early` others come before the ten are answered."""
     cluster = Cluster(3, 1, 2)
     practised(cluster, 1.0)
     batcher = cluster.driver(0).batcher
     first = [cluster.submit(0, Put(b"k", b"v")) for _ in range(10)]
+    if not is_alone:
+        cluster.submit(1, Put(b"k", b"v"))
     cluster.now += 0.16
     cluster.step()
     for _ in range(early):
@@ -239,6 +252,29 @@ def test_much_is_worth_a_sync_of_its_own(size: int, waits: bool) -> None:
     outcome = cluster.submit(1, Put(b"k", bytes(size)))
     cluster.run(0.02)
     assert outcome.done() != waits
+
+
+@pytest.mark.parametrize(("rounds_alone", "waits"), [(0, True), (1, True), (2, False)])
+def test_a_lane_that_has_missed_one_round_is_still_waited_for(rounds_alone, waits):
+    pacing = lane()
+    for round_ in range(10, 10 + rounds_alone):
+        pacing.proposed(round_, 20, 1.0)
+    pacing.expect(20, 0)
+    assert (pacing.due(1.0, 10 + rounds_alone, 1000, 20) > 1.0) is waits
+
+
+@pytest.mark.parametrize(
+    ("timers", "is_alone", "waits"), [(0.8, True, False), (1.2, True, True), (0.8, False, True)]
+)
+def test_alone_a_lane_sets_no_timer_that_is_longer_than_a_round(timers, is_alone, waits):
+    pacing = Pacing(Patience())
+    for round_ in range(100):
+        pacing.proposed(round_, 20, 1.0)
+        if not is_alone:
+            pacing.heard(1, round_, 1.0)
+        pacing.decided(timers * WAKE_SECONDS_MIN)
+    pacing.expect(20, 0)
+    assert (pacing.due(1.0, 100, 1000, 3) > 1.0) is waits
 
 
 def test_clients_that_did_not_come_back_are_missed_only_once() -> None:

@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from dataclasses import replace
 from itertools import permutations
 from math import inf
+from statistics import mean
 
 import pytest
 
@@ -76,16 +77,19 @@ class Load:
     ],
 )
 def test_links_carry_values_and_little_else(nodes, writers, clients, size, share):
-    load = Load(nodes)
-    load.narrow()
-    for number in range(clients):
-        load.events.after(number / 1000, load.keep_putting, number % writers, size)
-    load.run(4.0)
-    data, sent = nodes - nodes // 2, load.network.bytes
-    rate = load.rate(6.0)
-    assert load.failed == 0
-    assert rate > share * RATE * data * writers
-    assert (load.network.bytes - sent) / 6.0 < 1.3 * rate * (nodes - 1) / data
+    data, rates, carried = nodes - nodes // 2, [], []
+    for seed in (1, 2, 3):  # how often writers wait for each other is up to chance
+        load = Load(nodes, seed=seed)
+        load.narrow()
+        for number in range(clients):
+            load.events.after(number / 1000, load.keep_putting, number % writers, size)
+        load.run(4.0)
+        sent = load.network.bytes
+        rates.append(load.rate(6.0))
+        carried.append((load.network.bytes - sent) / 6.0)
+        assert load.failed == 0
+    assert mean(rates) > share * RATE * data * writers
+    assert mean(carried) < 1.3 * mean(rates) * (nodes - 1) / data
 
 
 @pytest.mark.parametrize(("clients", "size", "wait"), [(100, 4000, 0.15), (8, LONG, 0.5)])

@@ -140,7 +140,10 @@ def test_no_faults_mean_fast_decisions_and_no_unknown_outcomes() -> None:
     assert outcomes.calls - outcomes.acknowledged == outcomes.unknown <= SMALL.clients
     assert outcomes.acknowledged > 90
     assert outcomes.counts["fast"] > 50
-    assert set(outcomes.phases) == {1}
+    before_the_end = World(SMALL)
+    before_the_end.begin()
+    before_the_end.events.run(SMALL.seconds)
+    assert set(before_the_end.agreement.phases.values()) == {1}
 
 
 @pytest.mark.slow

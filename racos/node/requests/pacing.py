@@ -9,7 +9,9 @@ proposing when its own clients come back, in a round of its own. So under load
 - after that a lane waits a little for the clients that were answered to come back, its own and
   those of the others: each that has a connection of its own comes by itself. It waits longer if
   clients also read, as they do so in between, and less once its own are all there;
-- the first to propose begins the next round for all, and the others join with what they have.
+- the first to propose begins the next round for all, and the others join with what they have;
+- a lane that is the only one with batches, as where all clients use one member, waits for its own
+  clients alone. Where a round is shorter than the shortest timer, it does not wait for them either.
 
 For the same reason a replica syncs once for all batches of a round: lanes that had one in the round
 before are likely to have one in this, and until theirs are here, or a short while is over, nobody
@@ -46,6 +48,7 @@ class Patience(NamedTuple):
     sync_share: float = 0.25  # for the batches that a round's sync is for
     sync_bytes_min: int = 128 << 10  # as much is worth a sync of its own
     share_back: float = 0.15  # in the place of `share`, once the clients of the own lane are back
+    timer_seconds: float = 0.001  # no wait is shorter (`racos.node.ports.WAKE_SECONDS_MIN`)
 
 
 ALONE = Patience(share=0.0, sync_share=0.0)
@@ -157,8 +160,12 @@ class Pacing:
             return now  # others have begun a round that is still open here
         if self._round >= open_round:
             return self._round_since + patience.round_share * self._seconds
+        are_back = commands and commands >= self._expected
+        is_alone = not self._lanes | self._lanes_before
+        if is_alone and (are_back or self._seconds < patience.timer_seconds):
+            return now
         mixed = min(self._reads / self._commands, 1.0)
-        share = patience.share_back if commands and commands >= self._expected else patience.share
+        share = patience.share_back if are_back else patience.share
         share += mixed * (patience.share_mixed - share)
         return self._since + min(share * self._seconds, patience.seconds_max)
 
