@@ -81,6 +81,7 @@ LOOK_SECONDS = 0.1  # between two looks at what has no hurry, while it is busy
 _RARE = 4  # the first of those fields of Effects that are empty but for reads and rare events
 LAZY_FLUSH_SECONDS = 0.05  # for records that promise nothing
 SWEEP_SECONDS = 0.1
+GREET_SECONDS = 1.0  # until a greeting is repeated: well within the grace of dead batches
 LOG_QUEUE_BYTES_MAX = 64 << 20  # above it nothing new is proposed until the disk has caught up
 HEALING_QUEUE_BYTES_MAX = 16 << 20  # above it no fragment is healed
 
@@ -96,6 +97,7 @@ class Driver:
     _flushing_since = 0.0
     _lazy_since: float | None = None  # when the log got what is not synced; -1: it is urgent
     _promised_since: float | None = None  # when it got a promise
+    _greeted_at = -inf
     _is_busy = False  # something came since the last tick
     is_removed = False  # this member has left the cluster: it says nothing any more
     _members: Members | None = None  # as last looked at; None during a start
@@ -621,8 +623,10 @@ class Driver:
         return self._hello is not None and self._hello.listens
 
     def _greet(self, hello: wire.Hello) -> None:
-        """What the others should know of this member has changed."""
-        self._hello = hello
+        """Tell the others of this member: when that changes, and now and then. Nobody asks for a
+        greeting that a full queue has dropped, or that a peer has forgotten with a connection of
+        whose end only it knows."""
+        self._hello, self._greeted_at = hello, self._clock()
         for peer in bits(self.connected | self.guests.linked):
             self._outbound.tell(peer, hello)
 
@@ -693,7 +697,7 @@ class Driver:
 
     def succeed(self, old: Driver) -> None:
         """Go on in the place of a driver whose state was replaced: with its connections, and with
-        what was said once when they were made."""
+        the greetings that came by them."""
         self.hellos.update(old.hellos)
         for peer in bits(old.guests.linked):
             self.on_up(peer)
@@ -750,14 +754,15 @@ class Driver:
         self.replica.peers.trips.heard_at = self._clock()
         if self._amid >> sender & 1:
             self._on_long(sender, messages)
-        if self.stall.is_on:  # but for what is said once
+        if self.stall.is_on:  # but for greetings, which nobody asks for
             messages = [each for each in messages if isinstance(each, wire.Hello)]
         is_worth_it = False
         for message in messages:
             if isinstance(message, wire.OFTEN):
                 self.replica.receive(sender, message)
                 continue
-            is_worth_it = is_worth_it or type(message) not in DONE_WITH
+            is_repeated = type(message) is wire.Hello and message == self.hellos.get(sender)
+            is_worth_it = is_worth_it or not (is_repeated or type(message) in DONE_WITH)
             if isinstance(message, (Probe, Beat)):  # often, too; the last branch is far away
                 self.replica.receive(sender, message)
             elif isinstance(message, Pay):
@@ -801,6 +806,7 @@ class Driver:
     def _on_remark(self, sender: int, message: wire.Remark) -> None:
         if isinstance(message, wire.Hello):
             self.hellos[sender] = message
+            self.keeper.long_reads.hear(sender, message.reads_from, self._clock())
             self._outbound.listens(sender, message.listens)
             self._outbound.gathers(sender, message.gathers)
             self._outbound.reads_short(sender, message.short_kinds >= shorthand.KINDS)
@@ -862,17 +868,18 @@ class Driver:
         self._background.ask(now)
         if now - self._swept_at >= SWEEP_SECONDS:
             self._swept_at = now
-            self._share_long_reads(live, now)
+            self._share_long_reads(now)
             self._sweep(now)
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
                 self._tell_of_space(self._hello)
                 self._follow_distance(live)
+            if self._hello is not None and now - self._greeted_at >= GREET_SECONDS:
+                self._greet(self._hello)
 
-    def _share_long_reads(self, live: int, now: float) -> None:
-        reads, hellos = self.keeper.long_reads, self.hellos
-        heard = [*bits(live), *self.guests.heard()]
-        reads.hear({peer: hellos[peer].reads_from for peer in heard if peer in hellos}, now)
+    def _share_long_reads(self, now: float) -> None:
+        reads = self.keeper.long_reads
+        reads.expire(now)
         if self._hello is not None and self._hello.reads_from != reads.own:
             self._greet(self._hello._replace(reads_from=reads.own))
 

@@ -725,7 +725,7 @@ class Node:
         if self.identity.voters and [each.id for each in old.members] != [each.id for each in now]:
             said = {each.id: hellos.get(lane) for lane, each in enumerate(old.members)}
             self.mesh.arrange(self.identity.lane, [(each.id, each.peer_urls) for each in now])
-            # Who gets another number here does not notice, and does not say again who it is.
+            # Who gets another number here does not notice, and does not greet again at once.
             self.driver.hellos.clear()
             for lane, member in enumerate(now):
                 if hello := said.get(member.id):

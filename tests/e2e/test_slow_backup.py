@@ -34,6 +34,14 @@ class Hasty(LocalCluster):
         return [sys.executable, "-P", "-c", HASTY, *flags]
 
 
+def wait_for_all(cluster, **figures):
+    deadline = time.monotonic() + 20
+    for name in cluster.names:
+        while (found := {each: cluster.figure(name, each) for each in figures}) != figures:
+            assert time.monotonic() < deadline, (name, found)
+            time.sleep(0.05)
+
+
 def test_a_compaction_does_not_end_a_backup():
     values = [random.Random(number).randbytes(500_000) for number in range(40)]
     with Hasty(3) as cluster, channel(cluster.endpoints()[0]) as writing:
@@ -48,7 +56,12 @@ def test_a_compaction_does_not_end_a_backup():
             for _ in range(20):
                 kv.Put(pb.PutRequest(key=b"other"), timeout=10)
                 time.sleep(0.1)
+            wait_for_all(cluster, racos_long_readers=1)
+            dropped = values[:-2]  # the last event keeps its previous value
+            assert cluster.figure(cluster.names[0], "racos_log_dead_batches") == len(dropped)
             file = first + b"".join([part.blob for part in parts])
+        kv.Put(pb.PutRequest(key=b"other"), timeout=10)
+        wait_for_all(cluster, racos_long_readers=0, racos_log_dead_batches=0)
     assert sha256(file[:-32]).digest() == file[-32:]
     at = 0
     for value in values:

@@ -83,7 +83,7 @@ def test_reads_that_overlap_do_not_keep_anything_for_ever(second):
 
 @pytest.mark.parametrize("fault", [Cluster.pause, Cluster.crash])
 def test_a_reader_that_falls_silent_is_given_some_time(monkeypatch, fault):
-    monkeypatch.setattr(long_reads, "SILENT_SECONDS", 2.0)
+    monkeypatch.setattr(long_reads, "SILENT_SECONDS", 3.0)
     cluster, _ = filled()
     with cluster.driver(1).keeping_values():
         drop_all(cluster)
@@ -92,6 +92,20 @@ def test_a_reader_that_falls_silent_is_given_some_time(monkeypatch, fault):
         cluster.run(1.8)
         assert kept(cluster)[0] == 1
         cluster.run(1.8)
+        assert kept(cluster)[0] == 0
+
+
+def test_pauses_of_a_member_do_not_give_a_silent_reader_more_time(monkeypatch):
+    monkeypatch.setattr(long_reads, "SILENT_SECONDS", 2.0)
+    cluster, _ = filled()
+    with cluster.driver(1).keeping_values():
+        drop_all(cluster)
+        cluster.pause(1)
+        for _ in range(4):
+            cluster.pause(0)
+            cluster.run(0.2)
+            cluster.resume(0)
+            cluster.run(0.6)
         assert kept(cluster)[0] == 0
 
 

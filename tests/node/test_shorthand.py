@@ -204,6 +204,7 @@ def test_questions_and_signs_of_life_are_not_held_back(message):
 
 @pytest.mark.parametrize("kinds", [0, shorthand.KINDS, shorthand.KINDS + 1])
 def test_only_a_member_that_reads_all_kinds_is_sent_any(kinds, monkeypatch):
+    monkeypatch.setattr("racos.node.driver.GREET_SECONDS", 60.0)  # the one made up here is to stand
     cluster = Cluster(3, 1, 2)
     cluster.run(1.0)
     hello = pb.Frame(hello=pb.Hello(name="n", shorthand=True, compares=True, short_kinds=kinds))

@@ -130,7 +130,7 @@ class Guests:
             self._take(peer, guest, message)
 
     def note_hello(self, peer: int, header: bytes, blobs: Sequence[Buffer]) -> None:
-        """Of a frame of which nothing else can be taken up now: it is said once."""
+        """Of a frame of which nothing else can be taken up now: the next driver needs it."""
         for message in wire.decode(header, blobs, PEERS_MAX):
             if isinstance(message, wire.Hello):
                 self._driver.hellos[peer] = message
@@ -148,6 +148,7 @@ class Guests:
             self._install(peer, message)
         elif isinstance(message, wire.Hello):
             driver.hellos[peer] = message
+            driver.keeper.long_reads.hear(peer, message.reads_from, self._clock())
         elif isinstance(message, Relayed | ReadAsk):
             if guest.generation == self._number and driver.votes:
                 driver.deputy.on_message(peer, message, self._clock())
@@ -238,9 +239,6 @@ class Guests:
     def passed_everywhere(self) -> int:
         """Below it all guests have applied everything, as far as they are there."""
         return min([guest.frontier for _, guest in self._there()], default=1 << 62)
-
-    def heard(self) -> list[int]:
-        return [peer for peer, _ in self._there()]
 
     def in_step(self, positions: int) -> Iterable[int]:
         """Those of this generation that have applied all but so many slots."""

@@ -7,7 +7,7 @@ member says in its greeting where it stood when its oldest such read began.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -46,19 +46,35 @@ class LongReads:
         """What to tell the others; 0 if nobody reads."""
         return min(self._own, default=0)
 
-    def hear(self, said: Mapping[int, int], now: float) -> None:
-        """`own` of each member that is heard now."""
-        others = self._others | {peer: (position, now) for peer, position in said.items()}
+    @property
+    def readers(self) -> int:
+        """Members for whose reads batches are kept here; this one counts, too."""
+        return bool(self._own) + len(self._others)
+
+    @property
+    def wanted(self) -> int:
+        """Batches that die from this position on are kept."""
+        others = [position for position, _ in self._others.values()]
+        return min([*self._own, *others], default=_NEVER)
+
+    def hear(self, peer: int, position: int, now: float) -> None:
+        """`own` of that member, from a greeting that has just come. That it is not suspected would
+        not do: after a pause of its own a member suspects nobody."""
+        if position:
+            self._others[peer] = position, now
+        else:
+            self._others.pop(peer, None)
+
+    def expire(self, now: float) -> None:
         self._others = {
             peer: (position, at)
-            for peer, (position, at) in others.items()
-            if position and now - at < SILENT_SECONDS
+            for peer, (position, at) in self._others.items()
+            if now - at < SILENT_SECONDS
         }
 
     def free(self, catalog: Catalog, passed: int, *, has_room: bool) -> None:
         """As `Catalog.free`, but what a read may want stays, as long as there is room for it."""
-        others = [position for position, _ in self._others.values()]
-        wanted = min([*self._own, *others], default=_NEVER)
+        wanted = self.wanted
         if has_room and catalog.dying <= BATCHES_MAX:
             catalog.free(min(passed, wanted))
         elif catalog.free(passed) >= wanted and wanted != self._given_up:

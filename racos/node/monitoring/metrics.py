@@ -102,6 +102,14 @@ class NodeCollector(Collector):
                 "Whether this is one of two members, and does not hold every large value yet.",
                 int(self._node.driver.copies.is_lacking),
             ),
+            "racos_log_dead_batches": (
+                "Batches of large values that nothing refers to, and that are still served.",
+                self._node.driver.catalog.dying,
+            ),
+            "racos_long_readers": (
+                "Members with a backup or a list under way, for which dead batches are kept here.",
+                self._node.driver.keeper.long_reads.readers,
+            ),
             "racos_config_epoch": ("Newest epoch of the configuration.", figures.epoch),
             "racos_reads_locally": (
                 "Whether linearizable reads ask no other member just now (--max-clock-drift).",

@@ -59,8 +59,8 @@ class WireError(Exception):
 
 
 class Hello(NamedTuple):
-    """When a connection stands, and when it changes: what others cannot know from their own
-    configuration."""
+    """When a connection stands, when it changes, and each second: what others cannot know from
+    their own configuration."""
 
     name: str
     client_urls: tuple[str, ...]
