@@ -89,6 +89,7 @@ class Options:
     ttl: int = 1  # of their leases, in seconds: from 1 to this
     controllers: int = 0  # clients that use the store as Kubernetes does
     compact_seconds: float = 2.0  # from one of their compactions to the next
+    archivists: int = 0  # clients that take backups and lists, slowly
     think: float = 0.02  # mean pause of a client between two operations
     keys: int = 8
     reads: float = 0.4  # share of operations
@@ -223,7 +224,7 @@ def draw(seed: int) -> Options:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
         options = replace(options, earlier=lanes.choice((0, 0, 0, 1, nodes)))
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _crowded(_stretched(_hanging(_decaying(_signed(_swapping(options))))))
+    return _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -281,6 +282,14 @@ def _crowded(options: Options) -> Options:
         batch=source.choice((1, 2, 3)),
         deadline=round(source.choice((8, 20)) * round_seconds, 4),  # as it is printed
     )
+
+
+def _archived(options: Options) -> Options:
+    """In a part of the worlds backups and lists outlast compactions, and no cache helps them."""
+    source = random.Random(f"archives {options.seed}")
+    if source.random() >= 0.15 or not options.large or _is_long(options.seed):
+        return options
+    return replace(options, archivists=2, compactions=0.05, grace_seconds=0.5, cache_bytes=2000)
 
 
 def _swapping(options: Options) -> Options:

@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 
 from racos.mvcc.command import Range
 from racos.node.driver import Driver
+from racos.node.log.long_reads import SILENT_SECONDS
 from racos.node.requests.lease_clock import COVER_SECONDS
+from racos.sim.archivists import Archivist
 from racos.sim.checks.leases import LATE_SECONDS
 from racos.sim.clients import Client, Record
 from racos.sim.events import Events
@@ -25,6 +27,8 @@ class Settling:
 
     - within `live_within` every node has settled every open slot, acknowledged a new write, and
       applied what the others have;
+    - within as long again backups and long lists have ended, unless they may fail, and soon after
+      no node keeps anything for them;
     - nobody renews any lease now: within the longest TTL, cover and LATE_SECONDS all have ended;
     - within _HEALED_SECONDS every node has its own fragment of every batch, and, if all n nodes
       are there, no other one;
@@ -57,11 +61,13 @@ class Settling:
         for client, lane in zip(self.finals, core, strict=True):
             client.begin(lane)
 
-    def run(self) -> float:
+    def run(self, archivists: Sequence[Archivist] = ()) -> float:
         """Everything above, in this order; returns how long it took to settle, in seconds."""
         begun = self._events.now
         self._await(self._unsettled, self._options.live_within)
         settled_after = self._events.now - begun
+        if archivists:
+            self._end_long_reads(archivists)
         self._await(self._unended, self._options.ttl + COVER_SECONDS + LATE_SECONDS)
         self._await(self._unhealed, _HEALED_SECONDS)
         # A sync that began before the heal may have kept its node from hearing anything since.
@@ -112,6 +118,17 @@ class Settling:
             elif driver.frontier < applied:
                 yield f"n{me} lacks batches that change no revision"
 
+    def _end_long_reads(self, archivists: Sequence[Archivist]) -> None:
+        self._await(lambda: _unread(archivists), self._options.live_within)
+        for archivist in archivists:
+            archivist.end()
+        self._await(self._unreleased, SILENT_SECONDS + self._options.live_within)
+
+    def _unreleased(self) -> Iterator[str]:
+        for driver in self._drivers():
+            if driver.keeper.long_reads.readers:
+                yield f"n{driver.me} keeps values for a read that has ended"
+
     def _unended(self) -> Iterator[str]:
         for driver in self._drivers():
             if len(driver.store.leases):
@@ -137,6 +154,12 @@ class Settling:
             last = client.last
             if last is None or last.outcome is not Outcome.OK:
                 raise Violation("P-14", f"the last read of n{client.lane} is {last}")
+
+
+def _unread(archivists: Sequence[Archivist]) -> Iterator[str]:
+    for archivist in archivists:
+        if archivist.open is not None and not archivist.may_fail:
+            yield f"{archivist.open} does not end"
 
 
 class FinalClient(Client):

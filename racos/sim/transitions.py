@@ -53,6 +53,8 @@ EXPECTED = (
     "leases ended with keys",
     "expiries that came too late",
     "watches compacted",
+    "backups",
+    "long lists",
     "parts of frames",
     "contested",
     "swaps that put",

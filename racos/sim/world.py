@@ -26,7 +26,9 @@ from racos.mvcc.members.commands import MemberCommand
 from racos.node.driver import Driver
 from racos.node.requests import batch_codec as batches
 from racos.sim.administrator import Administrator
+from racos.sim.archivists import Archivist
 from racos.sim.checks.agreement import Agreement
+from racos.sim.checks.archives import Archives
 from racos.sim.checks.ballots import QueueAgreement, QueueDurability
 from racos.sim.checks.bounds import Bounds
 from racos.sim.checks.counters import Counters
@@ -46,6 +48,7 @@ from racos.sim.history import Outcome
 from racos.sim.holders import Holder
 from racos.sim.lease_model import LeaseModel
 from racos.sim.machine import SECRET, Machine
+from racos.sim.model import Model
 from racos.sim.network import Frame, Network
 from racos.sim.options import Options
 from racos.sim.settling import Settling
@@ -141,6 +144,10 @@ class World:
             Watcher(number, options, self.events, self.machines)
             for number in range(options.watchers)
         ]
+        self.archivists = [
+            Archivist(number, options, self.events, self.machines)
+            for number in range(options.archivists)
+        ]
         self.faults = Faults(
             options, self.events, self.machines, self.network, self._restart_in, self._say
         )
@@ -161,6 +168,8 @@ class World:
             for machine in self.machines:
                 if self.options.indexes:
                     self._files.callback(machine.close)
+            for archivist in self.archivists:
+                self._files.callback(archivist.end)
             return self._run()
 
     def begin(self) -> None:
@@ -187,7 +196,7 @@ class World:
         self._settling = Settling(
             self.options, self.events, self.machines, core, self.record, self._run_until
         )
-        self.outcomes.settled_after = self._settling.run()
+        self.outcomes.settled_after = self._settling.run(self.archivists)
         self._judge(core)
         return self._sum_up()
 
@@ -226,6 +235,8 @@ class World:
         self.network.calm_down()
         for client in self.clients:
             client.stopped = True
+        for archivist in self.archivists:
+            archivist.stopped = True
         if self._administrator is not None:
             self._administrator.stopped = True
         for machine in self.machines:
@@ -260,7 +271,9 @@ class World:
         leases = Leases(self.record.calls, model.leases.lives, times, rates)
         # Where logs keep next to nothing, a node that lags takes a state and starts again on it.
         restarted = any(machine.installed for machine in self.machines)
-        leases.check(calm=not self.options.faults and not restarted)
+        calm = not self.options.faults and not restarted
+        leases.check(calm=calm)
+        self._judge_archives(model, calm=calm)
         self._count_leases(model.leases)
         self.transitions.note_order((command for _, command in called), model.users.verdicts)
         final = Final(model, self.record.heads)
@@ -285,6 +298,13 @@ class World:
             last = watcher.stream.seen[-1][1] if watcher.stream.seen else watcher.next - 1
             if last < model.revision and watcher.next <= model.revision:
                 raise Violation("watch", f"watcher {watcher.stream.watcher} ends at {last}")
+
+    def _judge_archives(self, model: Model, *, calm: bool) -> None:
+        for archivist in self.archivists:
+            for archive in archivist.archives:
+                Archives(model).check(archive, calm=calm)
+                kind = "backups" if archive.is_backup else "long lists"
+                self.transitions.counts[kind if archive.is_whole else f"{kind} broken off"] += 1
 
     def _count_leases(self, model: LeaseModel) -> None:
         lives = model.lives
