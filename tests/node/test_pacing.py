@@ -203,12 +203,12 @@ def test_a_member_that_was_read_from_long_ago_is_not_mostly_read() -> None:
     assert pacing.is_mostly_read
 
 
-def practised(cluster: Cluster, seconds: float) -> None:
-    """Member 0 is used to batches of 20 that take so long."""
+def practised(cluster: Cluster, seconds: float, commands: int = 20) -> None:
+    """Member 0 is used to such batches, which take so long."""
     cluster.run()
     pacing = cluster.driver(0).batcher.pacing = Pacing(Patience(seconds_max=1.0))
     for _ in range(100):
-        pacing.proposed(-1, 20, cluster.now)
+        pacing.proposed(-1, commands, cluster.now)
         pacing.decided(seconds)
 
 
@@ -226,7 +226,7 @@ def practised(cluster: Cluster, seconds: float) -> None:
 def test_a_lane_whose_clients_are_all_back_waits_less(is_alone, early, back, share):
     """`early` others come before the ten are answered."""
     cluster = Cluster(3, 1, 2)
-    practised(cluster, 1.0)
+    practised(cluster, 1.0, commands=10)
     batcher = cluster.driver(0).batcher
     first = [cluster.submit(0, Put(b"k", b"v")) for _ in range(10)]
     if not is_alone:
@@ -275,6 +275,15 @@ def test_alone_a_lane_sets_no_timer_that_is_longer_than_a_round(timers, is_alone
         pacing.decided(timers * WAKE_SECONDS_MIN)
     pacing.expect(20, 0)
     assert (pacing.due(1.0, 100, 1000, 3) > 1.0) is waits
+
+
+def test_two_clients_do_not_begin_to_take_turns_because_one_was_late():
+    pacing = lane(commands=2)
+    pacing.proposed(10, 2, 1.0)
+    pacing.proposed(11, 1, 1.0)
+    pacing.expect(1, 0)  # the late one is still in the socket
+    assert pacing.due(1.0, 12, 1000, 1) > 1.0
+    assert pacing.due(1.0, 12, 1000, 2) == 1.0
 
 
 def test_clients_that_did_not_come_back_are_missed_only_once() -> None:

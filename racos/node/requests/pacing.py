@@ -162,7 +162,10 @@ class Pacing:
             return self._round_since + patience.round_share * self._seconds
         are_back = commands and commands >= self._expected
         is_alone = not self._lanes | self._lanes_before
-        if is_alone and (are_back or self._seconds < patience.timer_seconds):
+        # Who came during a sync in the loop is read after it, and passes for one who is back. If
+        # fewer than usual were enough, two groups of clients would take turns for ever.
+        are_all = are_back and commands >= round(self._commands)
+        if is_alone and (are_all or self._seconds < patience.timer_seconds):
             return now
         mixed = min(self._reads / self._commands, 1.0)
         share = patience.share_back if are_back else patience.share
