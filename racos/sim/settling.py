@@ -27,11 +27,11 @@ class Settling:
 
     - within `live_within` every node has settled every open slot, acknowledged a new write, and
       applied what the others have;
-    - within as long again backups and long lists have ended, unless they may fail, and soon after
-      no node keeps anything for them;
     - nobody renews any lease now: within the longest TTL, cover and LATE_SECONDS all have ended;
+    - within `live_within` backups and long lists have ended, unless they may fail;
     - within _HEALED_SECONDS every node has its own fragment of every batch, and, if all n nodes
       are there, no other one;
+    - soon after SILENT_SECONDS no node keeps anything for a long read;
     - each node then answers a linearizable read of everything, with all values, and all have still
       applied the same.
 
@@ -66,10 +66,12 @@ class Settling:
         begun = self._events.now
         self._await(self._unsettled, self._options.live_within)
         settled_after = self._events.now - begun
-        if archivists:
-            self._end_long_reads(archivists)
         self._await(self._unended, self._options.ttl + COVER_SECONDS + LATE_SECONDS)
+        self._await(lambda: _unread(archivists), self._options.live_within)
+        for archivist in archivists:
+            archivist.end()  # or its node would still miss what the others have freed
         self._await(self._unhealed, _HEALED_SECONDS)
+        self._await(self._unreleased, SILENT_SECONDS + self._options.live_within)
         # A sync that began before the heal may have kept its node from hearing anything since.
         self._await(self._unsettled, self._options.live_within)
         self._read_all()
@@ -117,12 +119,6 @@ class Settling:
                 yield f"n{me} is behind"
             elif driver.frontier < applied:
                 yield f"n{me} lacks batches that change no revision"
-
-    def _end_long_reads(self, archivists: Sequence[Archivist]) -> None:
-        self._await(lambda: _unread(archivists), self._options.live_within)
-        for archivist in archivists:
-            archivist.end()
-        self._await(self._unreleased, SILENT_SECONDS + self._options.live_within)
 
     def _unreleased(self) -> Iterator[str]:
         for driver in self._drivers():
