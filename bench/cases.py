@@ -312,6 +312,11 @@ class Case:
         return self.workload == GET_COLD
 
     @property
+    def fills_anew(self) -> bool:
+        """Whether the right values that another case has left in the keys are not enough."""
+        return self.workload in (GET_COLD, WATCH_GET, LEASE_KEEPALIVE)
+
+    @property
     def items(self) -> int:
         """Keys or watchers that the servers hold when the load begins."""
         if self.counts_events:
@@ -333,8 +338,11 @@ class Case:
         """Whether an operation is an event that a watcher sees."""
         return self.workload == WATCH
 
-    def workload_of(self, values: Values, keys: int, seed: int, token: int = 0) -> Workload:
-        """Its requests and checks, over so many keys; `token` differs from run to run."""
+    def workload_of(
+        self, values: Values, keys: int, seed: int, token: int = 0, before: int = 0
+    ) -> Workload:
+        """Its requests and checks, over so many keys; `token` differs from run to run.
+        `before` is the revision up to which others have written the store."""
         from .bulk import Bulk
         from .kube import Kube
         from .leases import Grants, KeepAlives
@@ -347,7 +355,7 @@ class Case:
         from .workload import Gets, Puts, Rewrites
 
         if self.workload in RECIPES:
-            return Mix(values, keys, RECIPES[self.workload], self.distribution, seed)
+            return Mix(values, keys, RECIPES[self.workload], self.distribution, seed, before=before)
         if self.workload in _READS:
             return Gets(values, keys, serializable=self.workload == GET_SERIALIZABLE)
         if self.workload == KUBE:
@@ -356,6 +364,8 @@ class Case:
             return Grants(token)
         if self.workload == LEASE_KEEPALIVE:
             return KeepAlives(token, keys)
+        if self.workload == WATCH_GET:
+            return Replays(values, keys, before)
         plain: dict[str, Callable[[Values, int], Workload]] = {
             PUT: Puts,
             REWRITE: Rewrites,
@@ -367,7 +377,6 @@ class Case:
             COUNT: Counts,
             WATCH: Puts,
             WATCH_CREATE: Creations,
-            WATCH_GET: Replays,
         }
         return plain[self.workload](values, keys)
 

@@ -89,7 +89,8 @@ Key = Annotated[str, typer.Option(envvar=KEY, help="Its private key.")]
 Endpoints = Annotated[
     str | None,
     typer.Option(
-        metavar="HOST:PORT,..", help="Servers that run already; nothing is started or stopped."
+        metavar="HOST:PORT,..",
+        help="Servers that run already. Keys below bench/ are written and deleted there.",
     ),
 ]
 Etcd = Annotated[

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
-from . import followers
+from . import followers, leftovers
 from .cases import Case
 from .drive import BenchError, Drive, Kill, Return
 from .local import ClusterError, Supervisor
@@ -241,7 +241,7 @@ class Filled:
         """The first key to put before a case; None when it needs none."""
         if not case.needs_keys:
             return None
-        if case.size != self._size or case.fills_one_node or not case.key_count:
+        if case.size != self._size or case.fills_anew or not case.key_count:
             return 0
         return self._keys if self._keys < case.key_count else None
 
@@ -285,6 +285,7 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         pausing = followers.pauses(cluster, paused, case.pause)
     endpoints = endpoints[: plan.writers]
     told = (await member_status(endpoints[0])).version
+    revision = await leftovers.clear(endpoints[0], case)
     kill = None
     if cluster is not None and case.kill:
         # The leader, where there is one: the worst case for a system that has one.
@@ -293,7 +294,7 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         kill = Kill(case.kill, name, cluster.kill)
     before = resident_bytes(cluster.pids()) if cluster is not None else None
     drive = Drive(
-        specs=specs_of(turn, endpoints),
+        specs=specs_of(turn, endpoints, revision),
         warm_up=plan.warm_up,
         seconds=plan.seconds,
         server_pids=cluster.pids() if cluster is not None else [],
@@ -330,7 +331,7 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
     )
 
 
-def specs_of(turn: Turn, endpoints: Sequence[str]) -> list[Spec]:
+def specs_of(turn: Turn, endpoints: Sequence[str], before: int = 0) -> list[Spec]:
     """One spec per worker process; the clients are spread evenly."""
     plan, case = turn.plan, turn.case
     specs = []
@@ -353,6 +354,7 @@ def specs_of(turn: Turn, endpoints: Sequence[str]) -> list[Spec]:
                 fill_endpoints=list(endpoints[:1] if case.fills_one_node else endpoints),
                 seed=plan.seed,
                 token=token,
+                before=before,
             )
         )
         first += count

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from etcdshim.pb import kv_pb2, rpc_pb2
 
 from .workload import (
+    KEYS_START,
     RANGE_PATH,
     Call,
     Values,
@@ -25,6 +26,9 @@ from .workload import (
 
 TXN_PATH: Final = "/etcdserverpb.KV/Txn"
 PAGE_LIMIT: Final = 500  # what the API server asks for
+# Never /registry/: the store may have a real API server, whose lists fail at an unreadable object.
+OBJECTS_START: Final = KEYS_START + b".kube/"
+OBJECTS_END: Final = KEYS_START + b".kube0"
 
 _DRAWS: Final = 1 << 16  # operations drawn before the run; then they come round again
 _RANGE, _TXN = 0, 1  # places in `Kube.paths`
@@ -40,12 +44,12 @@ class Resource(NamedTuple):
     @property
     def prefix(self) -> bytes:
         """Where its objects' keys begin."""
-        return b"/registry/%s/" % self.name.encode()
+        return b"%s%s/" % (OBJECTS_START, self.name.encode())
 
     @property
     def end(self) -> bytes:
         """The end of the range of its keys."""
-        return b"/registry/%s0" % self.name.encode()
+        return b"%s%s0" % (OBJECTS_START, self.name.encode())
 
 
 RESOURCES: Final = (

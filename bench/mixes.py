@@ -54,17 +54,26 @@ class Mix:
     """Operations of a recipe over keys that hold values 0 to keys - 1 at the start.
 
     Operation `number` writes value `keys + number`. A read must find a value that was written to
-    that key, and none older than what this process was told before it asked.
+    that key, and none older than what this process was told before it asked. Scans also meet keys
+    that were left behind these, up to revision `before`.
     """
 
     paths = (RANGE_PATH, PUT_PATH)
 
     def __init__(
-        self, values: Values, keys: int, recipe: Recipe, distribution: str, seed: int
+        self,
+        values: Values,
+        keys: int,
+        recipe: Recipe,
+        distribution: str,
+        seed: int,
+        *,
+        before: int = 0,
     ) -> None:
         assert values.size >= VALUE_MIN, "a short value cannot tell which one it is"
         self._values = values
         self._keys = keys
+        self._before = before
         self._puts = Puts(values, keys)
         self._gets = Gets(values, keys, serializable=False)
         source = random.Random(seed)
@@ -167,7 +176,11 @@ class Mix:
         for pair in pairs:
             index = index_of(pair.key)
             if index is None or index < expected or not self._was_written(index, pair):
-                raise WrongAnswer(f"{name} has a wrong pair {pair.key!r}")
+                if not 0 < pair.mod_revision <= self._before:
+                    raise WrongAnswer(f"{name} has a wrong pair {pair.key!r}")
+                if index is None or key_of(index) != pair.key:
+                    continue  # somebody else's
+                self._check_absent(index, step, name)
             for missing in range(expected, index):
                 self._check_absent(missing, step, name)
             expected = index + 1

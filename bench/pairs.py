@@ -8,9 +8,9 @@ from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
 
 from .swaps import TXN_PATH
-from .workload import Call, Values, WrongAnswer, framed, message
+from .workload import KEYS_START, Call, Values, WrongAnswer, framed, message
 
-_PREFIX: Final = b"/pairs/"  # not among the keys that other workloads list and count
+_PREFIX: Final = KEYS_START + b".pairs/"
 
 
 class Pairs:

@@ -29,6 +29,7 @@ class Spec:
     fill_endpoints: list[str]
     seed: int
     token: int  # the same for all workers of a run, another for each run
+    before: int = 0  # the revision up to which others have written the store
 
 
 class Runner(Protocol):
@@ -62,7 +63,7 @@ def runner_of(spec: Spec, values: Values) -> Runner:
             timeout=spec.timeout,
             rate=rate,
         )
-    workload = case.workload_of(values, spec.keys, spec.seed, spec.token)
+    workload = case.workload_of(values, spec.keys, spec.seed, spec.token, spec.before)
     load = Load(
         workload,
         spec.endpoints,

@@ -65,18 +65,19 @@ class Creations:
 
 
 class Replays(Creations):
-    """Each operation watches PAST keys from the first revision on, until it was told of the values
-    that they were filled with. They may have had others before."""
+    """Each operation watches PAST keys from the revision after `before` on, until it was told of
+    the values that they were filled with since. Older history may be compacted, or long."""
 
-    def __init__(self, values: Values, keys: int) -> None:
+    def __init__(self, values: Values, keys: int, before: int = 0) -> None:
         super().__init__(values, keys)
+        self._start = before + 1
         self._missing: dict[int, set[int]] = {}  # keys, by operation
         self._told_up_to: dict[int, int] = {}  # revision, by operation
 
     def _create(self, index: int) -> rpc_pb2.WatchCreateRequest:
         first = index // PAST * PAST
         return rpc_pb2.WatchCreateRequest(
-            key=key_of(first), range_end=key_of(first + PAST), start_revision=1
+            key=key_of(first), range_end=key_of(first + PAST), start_revision=self._start
         )
 
     def _created(self, number: int) -> int:

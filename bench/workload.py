@@ -18,6 +18,7 @@ from etcdshim.pb import rpc_pb2
 PUT_PATH: Final = "/etcdserverpb.KV/Put"
 RANGE_PATH: Final = "/etcdserverpb.KV/Range"
 
+# Nothing is written elsewhere. What goes on with a dot lies before the keys that are scanned.
 KEYS_START: Final = b"bench/"
 KEYS_END: Final = b"bench0"  # the end of the range that holds every key
 

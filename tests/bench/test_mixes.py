@@ -102,6 +102,18 @@ def test_scan_may_lack_a_key_that_is_on_its_way() -> None:
     assert workload.check(number, answer) > 0
 
 
+@pytest.mark.parametrize(
+    ("index", "is_old", "text"), [(KEYS, False, "wrong"), (30, True, "misses")]
+)
+def test_only_old_keys_behind_its_own_are_passed_over(index, is_old, text):
+    model = Model(VALUES, KEYS)
+    model.put(key_of(index), b"left")
+    before = model.revision if is_old else model.revision - 1
+    workload = Mix(VALUES, KEYS, RECIPES["ycsb-e"], "uniform", 3, before=before)
+    with pytest.raises(WrongAnswer, match=text):
+        asked_keys(workload, model, 10)
+
+
 def test_wrong_scans_are_found() -> None:
     def refused(text: str, change: Callable[[rpc_pb2.RangeResponse], object]) -> None:
         workload, model, number = begun_scan()

@@ -65,7 +65,7 @@ async def test_a_write_between_its_gets_is_not_read_and_fails_the_guards():
 
     def intrude(step, _answer):
         if step == 0:
-            backend.propose(Put(b"/pairs/00000000/b", b"other"))
+            backend.propose(Put(b"bench/.pairs/00000000/b", b"other"))
 
     with pytest.raises(WrongAnswer, match="not done"):
         await play(pairs, backend, 0, intrude)
