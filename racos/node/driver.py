@@ -387,7 +387,7 @@ class Driver:
                 self.healer.holdings.appended_applied(sequence, record.end)
                 self.catalog.note_order(record)
             else:
-                promises = True
+                promises = self.votes  # else it is history, which the voters have synced
         self._tokens.append((sequence, effects.token))
         if promises:
             self._lazy_since = -1.0  # somebody waits for them: at once

@@ -293,3 +293,43 @@ def test_the_only_vote_stays_while_nobody_can_take_it():
     cluster.start(spare)
     assert cluster.run(5.0, agreed(cluster, spare)), cluster.describe()
     assert version(cluster, b"a", spare) == 1
+
+
+def longest_waits(cluster, clients, seconds=0.3):
+    """By member, of so many clients each that put again and again. A frame takes a millisecond."""
+    calls = {(id_, each): None for id_, count in clients.items() for each in range(count)}
+    longest = dict.fromkeys(clients, 0.0)
+    for step in range(round(seconds * 1000)):
+        for (id_, each), call in calls.items():
+            if call is not None and not call[0].done():
+                longest[id_] = max(longest[id_], cluster.now - call[1])
+            elif call is not None or each % 2 * 2 <= step:  # they begin in two groups
+                assert call is None or call[0].get()
+                put = Put(b"%d" % each, b"")
+                calls[id_, each] = cluster.submit(id_, put), cluster.now
+        cluster.step()
+        cluster.now += 0.001
+    return longest
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("in_flight", [4, 1], ids=["paced", "full"])
+def test_the_voters_own_clients_take_turns_with_its_batches(in_flight):
+    cluster, spare = with_one_more(3)
+    _, (_, deputy, *_) = sent_batch(cluster, spare, Put(b"a", b""))
+    batcher = cluster.driver(deputy).batcher
+    batcher.limits = batcher.limits._replace(in_flight=in_flight)
+    longest_waits(cluster, {deputy: 20}, 0.1)
+    longest = longest_waits(cluster, {deputy: 20, spare: 8})
+    assert max(longest.values()) < 0.015
+
+
+def test_it_syncs_rarely_as_nobody_counts_on_its_disk():
+    cluster, spare = with_one_more(1)
+    log = cluster.driver(spare).log
+    durable = log.durable_sequence
+    for _ in range(5):
+        at_once(cluster, cluster.submit(spare, Put(b"a", b"")))
+    assert log.durable_sequence == durable
+    cluster.run(0.06)
+    assert log.durable_sequence == log.last_sequence > durable

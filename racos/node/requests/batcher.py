@@ -117,6 +117,11 @@ class Proposal(NamedTuple):
     since: float = 0.0  # when it was proposed
     ahead: int = 0  # bytes of the own batches that were in flight then
 
+    @property
+    def is_relayed(self) -> bool:
+        """Whether it is of a member without a vote (`racos.node.growth.deputy`)."""
+        return bool(self.replies) and not self.prepared.commands
+
     def fail(self, error: Exception) -> None:
         """Tell all who still wait."""
         for reply in self.replies:
@@ -136,6 +141,7 @@ class Batcher:
     __slots__ = (
         "_encoder",
         "_has_backlog",
+        "_is_overtaken",
         "_late",
         "commands",
         "is_behind",
@@ -158,6 +164,7 @@ class Batcher:
         self.waiting: deque[Pending] = deque()
         self._late: deque[Pending] = deque()  # they wait too; behind all others, the last one first
         self._has_backlog = False  # the last batch did not take all
+        self._is_overtaken = False  # another member's batch has passed the commands that wait
         self.ready: deque[Proposal] = deque()  # batches whose slot became null: first in line
 
     def __len__(self) -> int:
@@ -246,15 +253,18 @@ class Batcher:
     def due(self, now: float, open_round: int) -> float:
         """When to take what waits; not later than `now`: at once. `open_round` is the lowest that
         is not decided."""
-        if self.ready:
+        if self.ready or self._is_overtaken:
             return now
         return self.pacing.due(now, open_round, self.waiting_bytes, self.commands)
 
     def next(self, now: float = -inf) -> Proposal | None:
-        """The batch to propose now, if anything waits."""
-        while self.ready:
+        """The batch to propose now, if anything waits. Another member's batches and the own
+        commands take turns: these would wait for the end of rounds that follow without a gap."""
+        is_own_turn, self._is_overtaken = self._is_overtaken and self.commands, False
+        while self.ready and not (is_own_turn and self.ready[0].is_relayed):
             proposal = self._still_wanted(self.ready.popleft())
             if proposal is not None:
+                self._is_overtaken = proposal.is_relayed and self.commands > 0
                 return proposal
         commands: list[Command] = []
         replies: list[Reply] = []
@@ -292,7 +302,7 @@ class Batcher:
             last = its_deadline if its_deadline > last else last
         self._has_backlog = self.commands > 0
         if not commands:
-            return None
+            return self.next(now) if self.ready else None
         return Proposal(self._encoder.prepare(commands), replies, deadline, size, last)
 
     def _pass_late(self, now: float) -> None:
@@ -324,8 +334,8 @@ class Batcher:
         replies = proposal.replies
         if not any(reply.done() for reply in replies):
             return proposal
-        if not proposal.prepared.commands:
-            return None  # another member's
+        if proposal.is_relayed:
+            return None
         pairs = zip(proposal.prepared.commands, replies, strict=True)
         wanted = [(command, reply) for command, reply in pairs if not reply.done()]
         if not wanted:
