@@ -93,6 +93,9 @@ Endpoints = Annotated[
         help="Servers that run already. Keys below bench/ are written and deleted there.",
     ),
 ]
+FillQuota = Annotated[
+    bool, typer.Option("--fill-quota", help="Go on when --endpoints are nearly out of space.")
+]
 Etcd = Annotated[
     str | None,
     typer.Option(metavar="FILE", help="The etcd binary.  [default: on PATH, or the wheel's]"),
@@ -188,6 +191,7 @@ def put(
     output: Form = Output.TABLE,
     json_file: Json = None,
     plot: Plot = None,
+    fill_quota: FillQuota = False,
 ) -> None:
     """Puts of random values."""
     from .terminal import run_cases
@@ -195,7 +199,7 @@ def put(
     run_cases(
         _adjusted(_cases(PUT, size, clients), keys, down, kill_after, rate),
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
-        systems=only or systems, endpoints=endpoints,
+        systems=only or systems, endpoints=endpoints, fill_quota=fill_quota,
         client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, auth=auth,
         nodes=nodes, seconds=seconds, warm_up=warm_up, repetitions=repetitions,
         etcd=etcd, data_dir=data_dir, connections=connections, processes=processes,
@@ -235,6 +239,7 @@ def get(
     output: Form = Output.TABLE,
     json_file: Json = None,
     plot: Plot = None,
+    fill_quota: FillQuota = False,
 ) -> None:
     """Gets of single keys, linearizable unless said otherwise."""
     from .terminal import run_cases
@@ -243,7 +248,7 @@ def get(
     run_cases(
         _adjusted(cases, keys, down, kill_after, rate),
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
-        systems=only or systems, endpoints=endpoints,
+        systems=only or systems, endpoints=endpoints, fill_quota=fill_quota,
         client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, auth=auth,
         nodes=nodes, seconds=seconds, warm_up=warm_up, repetitions=repetitions,
         etcd=etcd, data_dir=data_dir, connections=connections, processes=processes, timeout=timeout,
@@ -309,6 +314,7 @@ def compare_workloads(
     output: Form = Output.TABLE,
     json_file: Json = None,
     plot: Plot = None,
+    fill_quota: FillQuota = False,
 ) -> None:
     """Many workloads in one run and one table: puts, gets, mixes, pages, watches, leases."""
     from .terminal import run_cases, run_parts
@@ -332,7 +338,7 @@ def compare_workloads(
     run_cases(
         _adjusted(cases, keys, down, kill_after, rate),
         as_json=output is Output.JSON, json_file=json_file, plot=plot,
-        systems=only or systems, endpoints=endpoints,
+        systems=only or systems, endpoints=endpoints, fill_quota=fill_quota,
         client=ClientTls(cacert, cert, key), client_port=client_port, tls=tls, nodes=nodes,
         seconds=5.0 if seconds is None else seconds, warm_up=warm_up, auth=auth,
         repetitions=repetitions or 5, etcd=etcd, data_dir=data_dir, connections=connections,

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
-from . import followers, leftovers
+from . import followers, leftovers, quota
 from .cases import Case
 from .drive import BenchError, Drive, Kill, Return
 from .local import ClusterError, Supervisor
@@ -44,6 +44,7 @@ class Plan:
     repetitions: int = 3
     systems: tuple[str, ...] = (RACOS, ETCD)
     endpoints: tuple[str, ...] = ()  # load these, start nothing
+    fill_quota: bool = False  # whether their quota may be used up
     etcd: str | None = None
     client_port: int = 0  # of the first node; the others follow as in `racos cluster up`; 0: free
     tls: bool = False  # for clients and between the nodes
@@ -305,7 +306,10 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
     )
     is_metered = cluster is not None and not case.back  # new processes would be missed
     async with pausing:
-        outcome = await drive.run()
+        if plan.endpoints and not plan.fill_quota:
+            outcome = await quota.guarded(drive.run, endpoints, case.clients * case.written_bytes)
+        else:
+            outcome = await drive.run()
     return Measurement(
         system=turn.session.system,
         version=version_of(turn.session.system, told, started=cluster is not None),

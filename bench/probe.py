@@ -27,6 +27,7 @@ class MemberStatus(NamedTuple):
     leads: bool  # whether it names itself the leader (in Racos a nominal one)
     revision: int
     used_bytes: int = 0  # of its store: dbSizeInUse
+    quota_bytes: int = 0  # 0: not told
 
 
 class _Call(Exchange):
@@ -109,7 +110,14 @@ async def member_status(endpoint: str) -> MemberStatus:
     """Ask one member; raises ConnectionError or TimeoutError."""
     status = rpc_pb2.StatusResponse.FromString(await ask(endpoint, _STATUS_PATH, b""))
     leads = status.leader != 0 and status.leader == status.header.member_id
-    return MemberStatus(endpoint, status.version, leads, status.header.revision, status.dbSizeInUse)
+    return MemberStatus(
+        endpoint,
+        status.version,
+        leads,
+        status.header.revision,
+        status.dbSizeInUse,
+        status.dbSizeQuota,
+    )
 
 
 async def leader_position(endpoints: Sequence[str]) -> int:
