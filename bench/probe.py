@@ -28,6 +28,7 @@ class MemberStatus(NamedTuple):
     revision: int
     used_bytes: int = 0  # of its store: dbSizeInUse
     quota_bytes: int = 0  # 0: not told
+    size_bytes: int = 0  # dbSize: with free pages, which etcd counts against its quota
 
 
 class _Call(Exchange):
@@ -117,6 +118,7 @@ async def member_status(endpoint: str) -> MemberStatus:
         status.header.revision,
         status.dbSizeInUse,
         status.dbSizeQuota,
+        status.dbSize,
     )
 
 

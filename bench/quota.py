@@ -63,12 +63,12 @@ async def _watch(endpoint: str, quota: int, under_way: float) -> NoReturn:
 def _room(status: MemberStatus, quota: int, under_way: float) -> float:
     """The bytes that may still be added; BenchError if there are none."""
     reserve = max(quota / 10, min(quota / 2, _RESERVE_MIN)) + under_way
-    room = quota - reserve - status.used_bytes
+    room = quota - reserve - status.size_bytes
     if room <= 0:
         raise BenchError(
-            f"{status.endpoint} uses {status.used_bytes / _MIB:,.0f} of the {quota / _MIB:,.0f} "
+            f"{status.endpoint} uses {status.size_bytes / _MIB:,.0f} of the {quota / _MIB:,.0f} "
             "MiB of its quota, and this load might use up the rest, which stops all writes there: "
-            "compact it, raise its --quota-backend-bytes, or allow that with --fill-quota"
+            "compact and defragment it, raise its quota, or allow that with --fill-quota"
         )
     return room
 
