@@ -561,8 +561,12 @@ def _parsed(name: str, value: str) -> Setting:
             raise ValueError(f"no engine {value!r}; there are {', '.join(ENGINES)}")
         return value
     default = next(field.default for field in fields(Options) if field.name == name)
-    if not isinstance(default, float):
-        return int(value)
-    if not float(value) >= 0:  # time would run backwards, and the run never end
+    is_whole = not isinstance(default, float)
+    try:
+        number = int(value) if is_whole else float(value)
+    except ValueError:
+        wanted_text = "a whole number" if is_whole else "a number"
+        raise ValueError(f"{name} must be {wanted_text}, not {value!r}") from None
+    if not (is_whole or number >= 0):  # time would run backwards, and the run never end
         raise ValueError(f"{name} must be 0 or more, not {value}")
-    return float(value)
+    return number

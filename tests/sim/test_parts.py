@@ -231,7 +231,7 @@ def test_options_are_drawn_printed_and_changed() -> None:
 
 @pytest.mark.parametrize("wrong", ["nothing=1", "think", "faults=rain", "keys=many"])
 def test_wrong_settings_are_refused(wrong: str) -> None:
-    with pytest.raises(ValueError, match=r"option|fault class|invalid literal"):
+    with pytest.raises(ValueError, match=r"option|fault class|keys must be a whole number"):
         changed(Options(0), wrong)
     assert run(["--seeds", "1", "--set", wrong]) == 2
     assert run(["--seeds", "1", "--set", wrong, "--set", "calls=10"]) == 2, "each of them counts"
