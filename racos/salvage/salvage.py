@@ -101,7 +101,8 @@ def salvage(
                     stack.callback(survivors[-1].close)
         if not survivors:
             raise NotSalvaged("none of these directories has a log")
-        scratch = target.with_name(f"{target.name}.work")
+        # It is removed unasked, so it has a name that nobody gives to a copy of their data.
+        scratch = target.with_name(f"{target.name}.racos-scratch")
         shutil.rmtree(scratch, ignore_errors=True)  # of an attempt that did not end
         stack.callback(shutil.rmtree, scratch, ignore_errors=True)
         while True:

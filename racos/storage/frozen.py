@@ -98,7 +98,7 @@ class FrozenIndex:
 
 def thaw(directory: Path, target: Path) -> None:
     """Make an index in the same state, which can be written to while that one stays as it is."""
-    target.mkdir()
+    target.mkdir(mode=0o700)  # it holds keys and values, outside of the data directory
     for path in directory.iterdir():
         if path.suffix in _NEVER_CHANGED:
             (target / path.name).symlink_to(path.absolute())

@@ -15,6 +15,7 @@ from racos.mvcc.swaps import guarded
 from racos.node.log.records import Kind
 from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
 from racos.storage.disk import OsDisk
+from racos.storage.frozen import thaw
 from racos.storage.identity import DirectoryLock, Member, check_or_create
 from racos.storage.record import SEGMENT_HEADER_BYTES, parse_segment_header
 from racos.storage.scan import Scan
@@ -78,6 +79,19 @@ def run(*directories: Path, accept_loss: bool = False) -> tuple[Salvaged, set[by
         return found, set()
     with Source(file) as source:
         return found, {kv.key for kv in source.versions()}
+
+
+def test_a_working_copy_that_is_named_after_the_backup_stays(members, tmp_path):
+    copy = members[0].rename(tmp_path / "n0.work")
+    before = set(tmp_path.rglob("*"))
+    assert salvage([copy, members[1]], tmp_path / "n0").is_whole
+    assert set(tmp_path.rglob("*")) == before | {tmp_path / "n0"}
+
+
+def test_the_index_beside_the_backup_is_as_private_as_that(tmp_path):
+    (tmp_path / "index").mkdir()
+    thaw(tmp_path / "index", tmp_path / "copy")
+    assert (tmp_path / "copy").stat().st_mode & 0o777 == 0o700
 
 
 def test_a_batch_that_cannot_be_read(members: list[Path]) -> None:
