@@ -39,6 +39,7 @@ Unit = Annotated[str, typer.Option(metavar="NAME", help="Name of the service.")]
 Root = Annotated[
     Path, typer.Option(metavar="DIR", help="Write below DIR, for an image, and start nothing.")
 ]
+_DESCRIPTION = "Racos, a replicated key-value store"
 _PASS_ON = {"allow_extra_args": True, "ignore_unknown_options": True}
 
 
@@ -75,6 +76,7 @@ def install_command(
         _write(settings, _environment(texts), 0o600)
         print(f"wrote {settings}")
     service.parent.mkdir(parents=True, exist_ok=True)
+    _keep_foreign(service)
     _write(service, _unit_text(unit, user, places), 0o644)
     print(f"wrote {service}")
     for place in places:
@@ -97,12 +99,24 @@ def uninstall_command(unit: Unit = "racos", root: Root = Path("/")) -> None:
     settings, service = _files(root, unit)
     if not service.exists():
         raise ClusterError(f"no service {unit}: {service} is not there")
+    _keep_foreign(service)
     if _can_start(root):
         _systemctl("disable", "--now", unit)
     service.unlink()
     if _can_start(root):
         _systemctl("daemon-reload")
     print(f"removed {service}; {settings} and the data stay")
+
+
+def _keep_foreign(service: Path) -> None:
+    """Copy a unit that was not written here: etcd's may be the only record of its flags."""
+    if not service.is_file() or _DESCRIPTION.encode() in service.read_bytes():
+        return
+    copy = service.with_name(f"{service.name}.before-racos")
+    while os.path.lexists(copy):
+        copy = copy.with_name(f"{copy.name}~")
+    shutil.copy2(service, copy)
+    print(f"{service} was not written by racos; kept it as {copy}")
 
 
 def _check_name(unit: str) -> None:
@@ -192,7 +206,7 @@ def _unit_text(unit: str, user: str, places: list[Path]) -> str:
     where = "".join(f"\nReadWritePaths={_quoted(str(place))}" for place in places)
     return f"""\
 [Unit]
-Description=Racos, a replicated key-value store ({unit})
+Description={_DESCRIPTION} ({unit})
 Wants=network-online.target
 After=network-online.target
 

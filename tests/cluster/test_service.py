@@ -46,6 +46,20 @@ def test_flags_become_settings_that_stay(
     assert settings.exists()
 
 
+@pytest.mark.parametrize("words", [["install", "--user=me"], ["uninstall"]])
+def test_a_service_that_somebody_else_wrote_is_kept(capsys, tmp_path, words):
+    unit = (tmp_path / UNIT).with_name("etcd.service")
+    unit.parent.mkdir(parents=True)
+    texts = {b"ExecStart=/usr/bin/etcd --name=\xe4", b"ExecStart=/usr/bin/etcd"}
+    for text in texts:
+        unit.write_bytes(text)
+        assert f"{unit}.before-racos" in service(capsys, tmp_path, *words, "--unit=etcd")
+    for _ in range(2):
+        service(capsys, tmp_path, "install", "--user=me", "--unit=etcd")
+    service(capsys, tmp_path, "uninstall", "--unit=etcd")
+    assert {each.read_bytes() for each in unit.parent.iterdir()} == texts
+
+
 @pytest.mark.parametrize(
     ("words", "told"),
     [
