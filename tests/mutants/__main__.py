@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from tests.mutants.mutant import Mutant, load_all
-from tests.mutants.suites import SUITES, SuiteError, passes, run_suite
+from tests.mutants.suites import SUITES, SuiteError, passes, run_listed, run_suite
 from tests.mutants.workspace import DoesNotApply, Workspace
 
 
@@ -26,12 +26,15 @@ class Outcome(NamedTuple):
 
 def judge(workspace: Workspace, mutant: Mutant, suites: Sequence[str], seconds: float) -> Outcome:
     """Run suites until one fails: those that are expected to first, the quicker ones first.
+    No `suites` means all, and before them what caught it last time.
 
     DoesNotApply or SuiteError if that says nothing about the mutant.
     """
     begun = time.monotonic()
-    order = sorted(suites, key=lambda name: name not in mutant.suites)
+    order = sorted(suites or SUITES, key=lambda name: name not in mutant.suites)
     with workspace.mutated(mutant):
+        if not suites and (listed := run_listed(workspace, mutant.name, seconds)):
+            return Outcome(mutant, listed, "as listed", time.monotonic() - begun)
         for name in order:
             caught_by = run_suite(workspace, name, seconds)
             if caught_by is not None:
@@ -49,7 +52,7 @@ def judge_all(mutants: Sequence[Mutant], wanted: argparse.Namespace, folder: Pat
     def one(mutant: Mutant) -> Outcome:
         workspace = free.get()
         try:
-            outcome = judge(workspace, mutant, wanted.suite or list(SUITES), wanted.deadline)
+            outcome = judge(workspace, mutant, wanted.suite or (), wanted.deadline)
         finally:
             free.put(workspace)
         print(row(outcome), flush=True)
@@ -81,7 +84,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("names", nargs="*", metavar="NAME", help="only these (default: all)")
     parser.add_argument("--jobs", type=int, default=1, help="mutants at once")
     parser.add_argument("--suite", action="append", choices=SUITES, help="only these suites")
-    parser.add_argument("--deadline", type=float, default=300.0, help="seconds for one suite")
+    parser.add_argument("--deadline", type=float, default=900.0, help="seconds for one suite")
     wanted = parser.parse_args(argv)
     begun = time.monotonic()
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from tests.mutants.mutant import ROOT
 from tests.mutants.workspace import Workspace
 
 SEEDS = 60
@@ -49,10 +50,26 @@ def run_suite(workspace: Workspace, name: str, seconds: float) -> str | None:
 
 def passes(workspace: Workspace, caught_by: str, seconds: float) -> bool:
     """Whether what caught a mutant passes on a tree with nothing broken."""
-    seed = re.match(r"seed (\d+)", caught_by)
-    arguments = ["-m", "tests.mutants.seeds", "1", seed[1]] if seed else [*_PYTEST, caught_by]
-    code, _ = workspace.run(arguments, seconds)
+    code, _ = workspace.run(_alone(caught_by), seconds)
     return code == 0
+
+
+def run_listed(workspace: Workspace, mutant: str, seconds: float) -> str | None:
+    """As `run_suite`, of the one test or seed that docs/mutants.md names; that may be gone."""
+    table = (ROOT / "docs/mutants.md").read_text()
+    listed = re.search(rf"^\| {re.escape(mutant)} \| .* \| `(.+)` \|$", table, re.MULTILINE)
+    if listed is None:
+        return None
+    name = listed[1].replace("\\|", "|")
+    code, output = workspace.run(
+        _alone(name if name.startswith("seed ") else f"tests/{name}"), seconds
+    )
+    return verdict(name, code, output) if code == 1 else None
+
+
+def _alone(caught_by: str) -> list[str]:
+    seed = re.match(r"seed (\d+)", caught_by)
+    return ["-m", "tests.mutants.seeds", "1", seed[1]] if seed else [*_PYTEST, caught_by]
 
 
 def verdict(name: str, code: int | None, output: str) -> str | None:

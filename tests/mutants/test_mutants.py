@@ -68,6 +68,14 @@ def test_it_is_caught(workspace: Workspace, name: str, suite: str) -> None:
     confirm(workspace, [outcome], 100.0)
 
 
+@pytest.mark.slow
+def test_what_caught_it_last_time_is_tried_first(workspace):
+    (mutant,) = load_all(["value-digest-not-checked"])
+    assert judge(workspace, mutant, (), 100.0).suite == "as listed"
+    misnamed = mutant._replace(name="torn-middle-cut")
+    assert judge(workspace, misnamed, (), 100.0).suite == "erasure"
+
+
 def changed_coin(folder: Path, old: str, new: str) -> Mutant:
     """A mutant made of the tree's coin and what stands there if it reads `new` for `old`."""
     before = (ROOT / COIN).read_text()

@@ -107,6 +107,21 @@ def test_nor_does_one_that_cannot_apply_its_removal_yet() -> None:
     assert not cluster.said
 
 
+def test_a_read_waits_for_what_is_decided_but_cannot_be_applied_yet():
+    cluster = listening()
+    cluster.do(0, Put(b"large", large(1)))
+    cluster.withheld = True
+    guard = Compare(CompareResult.GREATER, CompareTarget.VALUE, b"large", b"a")
+    cluster.do(0, Txn((guard,), (Put(b"k", b"guarded"),)))
+    read = cluster.barrier(2)
+    cluster.run(0.2)
+    assert not read.done()
+    cluster.withheld = False
+    cluster.run(1.0, read.done)
+    assert (read.done(), read.error) == (True, None)
+    assert cluster.value(2, b"k") == b"guarded"
+
+
 def test_a_read_is_asked_again_if_the_members_change_meanwhile() -> None:
     """One of those that answered had left: it cannot know what its successor has agreed to."""
     cluster = Cluster(5, 2, 3, delay=0.002)

@@ -12,6 +12,7 @@ PROMISES = (State, Vote, Hold, Decide)
 
 def promises(cluster: Cluster, sender: int) -> list[Message]:
     """What a node has said, and nobody received yet, that must be durable first."""
+    cluster.driver(sender).turn()  # one that is released too early leaves only now
     return [
         message
         for source, _, header, blobs in cluster.flight

@@ -118,12 +118,16 @@ def test_damage_behind_a_damaged_head_is_found_by_what_the_index_names() -> None
     assert any("cannot be read" in line for line in damages(cluster))
 
 
-def test_what_is_written_while_a_damaged_segment_is_read_is_not_taken_for_damage() -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("record", ["first", "last"])
+def test_what_is_written_while_a_damaged_segment_is_read_is_not_taken_for_damage(record) -> None:
     """Else one bad byte on each member would cost the newest values all their fragments."""
     cluster = filled(Scrubbing(bytes_per_second=0), segment_bytes=1 << 20)
     for lane in range(3):
-        flip(cluster, lane, f"{1:016x}.log", 512)
-        cluster.driver(lane).keeper.scrubber.limits = Scrubbing(bytes_per_second=50_000)
+        # A segment is written to only until damage is found in it.
+        offset = 512 if record == "first" else cluster.driver(lane).log.durable_size(1) - 1
+        flip(cluster, lane, f"{1:016x}.log", offset)
+        cluster.driver(lane).keeper.scrubber.limits = Scrubbing(bytes_per_second=15_000)
     cluster.run(0.1)
     for number in range(KEYS):
         cluster.do(number % 3, Put(b"later%d" % number, value(number)))
