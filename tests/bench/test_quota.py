@@ -6,8 +6,10 @@ import asyncio
 
 import pytest
 
+from bench import quota
+from bench.drive import BenchError
 from bench.local import EtcdCluster, LocalCluster
-from bench.probe import ask, member_status
+from bench.probe import MemberStatus, ask, member_status
 from bench.systems import trusting
 from bench.workload import PUT_PATH
 from etcdshim.pb import rpc_pb2 as pb
@@ -40,3 +42,13 @@ def test_a_load_stops_short_of_the_quota(kind, tls, tmp_path):
         assert revision_of_a_put(endpoint) <= revision + 3  # two may have been under way
 
         assert "database space exceeded" in invoke(*command, "--fill-quota").stderr
+
+
+async def test_free_pages_count_as_they_do_for_etcd(monkeypatch):
+    async def status(endpoint):
+        sizes = {"used_bytes": 1 << 20, "size_bytes": 1900 << 20, "quota_bytes": 2048 << 20}
+        return MemberStatus(endpoint, "3.7.4", True, 1, **sizes)
+
+    monkeypatch.setattr(quota, "member_status", status)
+    with pytest.raises(BenchError, match="uses 1,900 of the 2,048 MiB"):
+        await quota.guarded(lambda: asyncio.sleep(0), ["127.0.0.1:1"], 0)

@@ -333,3 +333,15 @@ def test_it_syncs_rarely_as_nobody_counts_on_its_disk():
     assert log.durable_sequence == durable
     cluster.run(0.06)
     assert log.durable_sequence == log.last_sequence > durable
+
+
+def test_its_batch_does_not_wait_for_own_clients_that_have_gone():
+    cluster, spare = with_one_more(1)
+    deputy = cluster.driver(1)
+    for key in (b"a", b"b"):
+        _, (*_, header, blobs) = sent_batch(cluster, spare, Put(key, b""))
+        cluster.flight.clear()
+        deputy.on_frame(1, header, blobs)
+    cluster.submit(1, Put(b"gone", b"")).set_exception(RequestTimedOut())
+    deputy.turn()
+    assert not deputy.batcher.has_work
