@@ -345,3 +345,16 @@ def test_its_batch_does_not_wait_for_own_clients_that_have_gone():
     cluster.submit(1, Put(b"gone", b"")).set_exception(RequestTimedOut())
     deputy.turn()
     assert not deputy.batcher.has_work
+
+
+def test_own_commands_that_it_has_passed_share_its_sync():
+    cluster, spare = with_one_more(1)
+    longest_waits(cluster, {1: 20}, 0.05)
+    cluster.run(0.1)
+    deputy = cluster.driver(1)
+    deputy.batcher.pacing.decided(0.1)  # rounds take time, so their ends are waited for
+    _, (*_, header, blobs) = sent_batch(cluster, spare, Put(b"a", b""))
+    cluster.submit(1, Put(b"own", b""))
+    deputy.on_frame(1, header, blobs)
+    deputy.turn()
+    assert not deputy.batcher.has_work
