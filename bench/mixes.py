@@ -176,7 +176,8 @@ class Mix:
         for pair in pairs:
             index = index_of(pair.key)
             if index is None or index < expected or not self._was_written(index, pair):
-                if not 0 < pair.mod_revision <= self._before:
+                is_in_order = pair.key > key_of(expected - 1)
+                if not (is_in_order and 0 < pair.mod_revision <= self._before):
                     raise WrongAnswer(f"{name} has a wrong pair {pair.key!r}")
                 if index is None or key_of(index) != pair.key:
                     continue  # somebody else's

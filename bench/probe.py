@@ -103,6 +103,8 @@ async def ask(endpoint: str, path: str, request: bytes, timeout: float = _TIMEOU
         connection.flush()
         async with asyncio.timeout(timeout):
             return await call.response
+    except TimeoutError:
+        raise TimeoutError(f"{endpoint}: no answer in {timeout:g} s") from None
     finally:
         connection.close()
 

@@ -7,6 +7,8 @@ import pytest
 
 from bench.cases import WORKLOADS, Case
 from bench.compare import Plan, compare
+from bench.probe import ask
+from bench.watches import WATCH_PATH
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
 from tests.bench.test_compare import Notes
@@ -77,3 +79,9 @@ def test_watches_of_the_past_begin_with_their_own_keys(run, kv):
     kv.Compact(pb.CompactionRequest(revision=put(kv, b"bench/2024")), timeout=10)
     *_, watches = run("rewrite:16:2,keys=20", "watch-get:16:2,keys=20")
     assert watches.operations
+
+
+async def test_a_question_that_times_out_names_its_member(etcd):
+    (endpoint,) = etcd.endpoints()
+    with pytest.raises(OSError, match=f"{endpoint}: no answer in 0.5 s"):
+        await ask(endpoint, WATCH_PATH, b"", 0.5)

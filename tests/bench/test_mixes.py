@@ -114,6 +114,20 @@ def test_only_old_keys_behind_its_own_are_passed_over(index, is_old, text):
         asked_keys(workload, model, 10)
 
 
+def test_a_key_that_was_left_may_not_come_twice():
+    model = Model(VALUES, KEYS)
+    model.put(key_of(KEYS), b"left")
+    workload = Mix(VALUES, KEYS, RECIPES["ycsb-e"], "uniform", 3, before=model.revision)
+    for number in range(100):
+        call = workload.request(number)
+        if call.method == 0 and rpc_pb2.RangeRequest.FromString(message(call.body)).limit > 50:
+            break
+    found = rpc_pb2.RangeResponse.FromString(message(model.answer(workload, call)))
+    found.kvs.append(found.kvs[-1])
+    with pytest.raises(WrongAnswer, match="wrong pair"):
+        workload.check(number, framed(found.SerializeToString()))
+
+
 def test_wrong_scans_are_found() -> None:
     def refused(text: str, change: Callable[[rpc_pb2.RangeResponse], object]) -> None:
         workload, model, number = begun_scan()
