@@ -260,6 +260,9 @@ class KvService:
 
     async def answer_txn(self, result: TxnResult) -> Reply:
         """Raises what `Backend.load` raises, and GrpcError."""
+        responses = result.responses
+        if responses.count(PutResult(result.revision, None)) == len(responses):
+            return self._responses.txn(result, values.NOTHING)  # no keys to measure or to load
         if long_answers.is_long(result):
             return await self._long(result)
         await answer_size.check(result, self._limits)  # of many short ones

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
 from itertools import groupby, islice
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeAlias
 
 from racos.mvcc.changes import Written
@@ -40,6 +40,7 @@ Write: TypeAlias = tuple[bytes, Value | None, int, int]
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _KEY: Final = itemgetter(0)
+_PREV_KV: Final = attrgetter("prev_kv")
 _REVISION: Final = itemgetter(3)
 
 
@@ -135,6 +136,9 @@ class Together:
     ) -> None:
         """The index has the keys as they were before. Answers that are alike are one object."""
         revision, own = self.revision, self.revision + 1
+        if set(map(type, operations)) == {Put} and not any(map(_PREV_KV, operations)):
+            results += [_new(PutResult, (own, None))] * len(operations)
+            return
         alike: dict[object, Result] = {}
         for each in operations:
             key = each[0]

@@ -258,6 +258,14 @@ class Rig:
             frames.append(self.client.request(TXN, txn.SerializeToString()))
         return b"".join(frames)
 
+    def bulk(self, keys, value):
+        """The same of transactions that put 100 keys below each."""
+        frames = []
+        for key in keys:
+            puts = [{"request_put": {"key": key + b"/%d" % n, "value": value}} for n in range(100)]
+            frames.append(self.client.request(TXN, pb.TxnRequest(success=puts).SerializeToString()))
+        return b"".join(frames)
+
     def get(self, keys: Sequence[bytes]) -> bytes:
         """The same of linearizable gets."""
         bodies = [pb.RangeRequest(key=key).SerializeToString() for key in keys]

@@ -21,6 +21,7 @@ _STAGES: Final = {
     "racos.node.requests.config_changes": "batches, coding",
     "racos.node.requests.plain_puts": "batches, coding",
     "racos.node.requests.plain_swaps": "batches, coding",
+    "racos.node.requests.bulk_puts": "batches, coding",
     "racos.node.requests.short_commands": "batches, coding",
     "racos.node.requests.signatures": "batches, coding",
     "racos.mvcc.swap_bytes": "batches, coding",

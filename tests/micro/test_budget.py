@@ -101,6 +101,13 @@ def test_a_transaction_about_two_keys_goes_a_short_way_too(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_transaction_of_many_puts_makes_few_calls_for_each(tmp_path):
+    calls = count(tmp_path, 1, frames=Rig.bulk)
+    limit = int(re.search(r"100 puts makes at most (\d+) for each", DOCUMENT)[1])
+    assert 0.9 * limit < calls.python.total() / COUNTED / 100 <= limit
+
+
+@pytest.mark.slow
 def test_the_same_puts_make_the_same_calls(tmp_path: Path) -> None:
     one, other = (count(tmp_path / name, 2) for name in ("one", "other"))
     assert one.python == other.python

@@ -32,7 +32,7 @@ from racos.mvcc.command import (
 from racos.mvcc.members.commands import MemberCommand
 from racos.mvcc.swaps import txn_of
 from racos.node.fragments.local import fragment_digests
-from racos.node.requests import plain_puts, plain_swaps, short_commands, signatures
+from racos.node.requests import bulk_puts, plain_puts, plain_swaps, short_commands, signatures
 from racos.node.requests.batch_codec import (
     BatchEncoder,
     coded_values,
@@ -243,6 +243,51 @@ def test_a_size_of_three_bytes_is_not_taken_for_one_of_two(size):
     for command in batch:
         descriptor = BatchEncoder(CODEC, 1 << 20).prepare([command]).payload.descriptor
         assert decode(descriptor, 0, 0) == [command]
+
+
+@pytest.mark.parametrize(
+    "odd",
+    [
+        Put(b"k", b"v"),
+        Put(b"k" * 20_000, b"v"),
+        Put(b"k", bytes(1000)),
+        Put(b"k", bytes(1001)),
+        Put(b"k"),
+        Put(b"", b"v"),
+        Put(b"k", b"v", 7),
+        Put(b"k", b"v", prev_kv=True),
+        Put(b"k", b"v", ignore_lease=True),
+        DeleteRange(b"k", b"l"),
+        Range(b"k"),
+        Txn((), (Put(b"k", b"v"),)),
+    ],
+)
+def test_a_transaction_of_many_puts_keeps_whatever_else_it_has(odd, monkeypatch):
+    puts = tuple(Put(b"k%d" % number, bytes(10 * number)) for number in range(1, 70))
+    large, guard = Put(b"k", bytes(2000)), Compare(0, 0, b"k", 1)
+    batch = [large, Txn((), (*puts, odd)), Txn((), (odd, *puts)), Txn((), puts, (odd,))]
+    batch += [Txn((guard,), puts), ByUser(Txn((), (large, *puts)), NOBODY), large]
+    encoder = BatchEncoder(CODEC, 1000)
+    descriptor = encoder.prepare(batch).payload.descriptor
+    found = decode(descriptor, 7, 2)
+    for name in ("encode", "decode"):
+        monkeypatch.setattr(bulk_puts, name, lambda *_: None)
+    assert descriptor == encoder.prepare(batch).payload.descriptor
+    assert found == decode(descriptor, 7, 2)
+
+
+def test_many_puts_with_any_byte_changed_are_read_as_protobuf_reads_them(monkeypatch):
+    txn = Txn((), (Put(b"a", b"1"), Put(b"b", bytes(200)), Put(b"c", b"3")))
+    descriptor = BatchEncoder(CODEC, 100).prepare([txn]).payload.descriptor
+    read = bulk_puts.decode
+    monkeypatch.setattr(bulk_puts, "decode", lambda *_: None)
+    assert read(descriptor, 7, 2, 0, 0) == (*decode(descriptor, 7, 2), len(descriptor), 1)
+    for at, byte in enumerate(descriptor):
+        assert read(descriptor[:at], 7, 2, 0, 0) is None
+        for bit in range(8):
+            damaged = descriptor[:at] + bytes([byte ^ 1 << bit]) + descriptor[at + 1 :]
+            if found := read(damaged, 7, 2, 0, 0):
+                assert [found[0]] == decode(damaged[: found[1]], 7, 2)
 
 
 def test_a_damaged_size_that_would_fit_as_one_of_two_bytes_is_not_read():

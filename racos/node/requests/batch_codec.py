@@ -44,7 +44,14 @@ from racos.mvcc.command import (
     unsigned,
 )
 from racos.mvcc.swaps import Swap, commands_of, joined, swap_of
-from racos.node.requests import config_changes, plain_puts, plain_swaps, short_commands, signatures
+from racos.node.requests import (
+    bulk_puts,
+    config_changes,
+    plain_puts,
+    plain_swaps,
+    short_commands,
+    signatures,
+)
 from racos.node.requests.account_codec import decode_accounts, encode_accounts
 from racos.node.requests.command_codec import decode_plain, encode_plain
 from racos.pb import batch_pb2 as pb
@@ -367,6 +374,9 @@ def unpack(descriptor: bytes, round_: int, lane: int, outer: _Namer | None = Non
         elif at == begin:
             short, at = short_commands.decode(descriptor, at)
             others += short
+        if at == begin and (bulk := bulk_puts.decode(descriptor, round_, lane, at, coded)):
+            txn, at, coded = bulk
+            others.append(txn)
         if at == begin:
             namer = _Namer(round_, lane, coded)
             caller, part, at = (None, b"", at) if outer else signatures.strip(descriptor, at)

@@ -36,10 +36,10 @@ _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in bet
 def encode(key: bytes, value: bytes, lease: int) -> tuple[bytes, ...]:
     """The parts of a batch of this one put; neither key nor value is empty."""
     if not lease:
-        before_key, before_value = _heads(len(key), len(value), 0)
+        before_key, before_value = heads(len(key), len(value), 0)
         return before_key, key, before_value, value
     end = _LEASE_TAG + varint(lease & (1 << 64) - 1)
-    before_key, before_value = _heads(len(key), len(value), len(end))
+    before_key, before_value = heads(len(key), len(value), len(end))
     return before_key, key, before_value, value, end
 
 
@@ -47,7 +47,7 @@ def encode_coded(key: bytes, value: CodedValue, lease: int) -> tuple[bytes, ...]
     """Likewise, with what a coded value leaves in the descriptor."""
     end = _LEASE_TAG + varint(lease & (1 << 64) - 1) if lease else b""
     described = describe(value)
-    before_key, before_value = _heads(len(key), len(described), len(end), CODED)
+    before_key, before_value = heads(len(key), len(described), len(end), CODED)
     return before_key, key, before_value, described, end
 
 
@@ -65,21 +65,31 @@ def _coded_heads(length: int, digests: int) -> tuple[bytes, bytes]:
 
 
 @lru_cache(4096)
-def _heads(key: int, value: int, rest: int, tag: int = VALUE) -> tuple[bytes, bytes]:
-    """What comes before key and value of such lengths, if so many bytes follow."""
+def heads(
+    key: int, value: int, rest: int, tag: int = VALUE, outer: int = _FIRST
+) -> tuple[bytes, bytes]:
+    """What comes before key and value of such lengths, if so many bytes follow. `outer` is the tag
+    of both fields that the put lies in."""
     before_value = bytes((tag,)) + varint(value)
     before_key = bytes((_FIRST,)) + varint(key)
     put = len(before_key) + key + len(before_value) + value + rest
-    command = bytes((_FIRST,)) + varint(put)
-    batch = bytes((_FIRST,)) + varint(len(command) + put)
+    command = bytes((outer,)) + varint(put)
+    batch = bytes((outer,)) + varint(len(command) + put)
     return batch + command + before_key, before_value
 
 
 def decode(
-    batch: bytes, round_: int = 0, lane: int = 0, begin: int = 0, coded: int = 0
+    batch: bytes,
+    round_: int = 0,
+    lane: int = 0,
+    begin: int = 0,
+    coded: int = 0,
+    *,
+    outer: int = _FIRST,
 ) -> tuple[Puts, int, int]:
     """What the descriptor of a slot has from `begin` on, with so many coded values before: puts
     without a lease, where something else begins, and how many values are coded up to there.
+    `outer` is as for `heads`.
 
     Lengths are written out here, as a call for each would cost more than all the rest. They have
     one byte or two: the command's is checked, and what is inside ends where it does.
@@ -100,7 +110,7 @@ def decode(
             if size >= 0x80:
                 size += batch[put] - 1 << 7
                 put += 1
-            if put + size != stop or not batch[begin] == batch[at] == batch[put] == _FIRST:
+            if put + size != stop or not batch[begin] == batch[at] == outer or batch[put] != _FIRST:
                 break
             size, key = batch[put + 1], put + 2
             if size >= 0x80:

@@ -29,6 +29,7 @@ from racos.mvcc.txn_bytes import (
     PUT,
     SUCCESS,
 )
+from racos.node.requests import bulk_puts
 from racos.varint import number_at, varint
 
 _FIRST: Final = 0x0A  # the tag of Batch.commands
@@ -49,6 +50,9 @@ def encode(command: Command, inline_limit: int) -> bytes | None:
         return _heads(_FIRST, _DELETE, len(message)) + message if kind else None
     if type(command) is not Txn:
         return None
+    is_long = len(command.success) >= bulk_puts.PUTS_MIN
+    if is_long and (bulk := bulk_puts.encode(command, inline_limit)):
+        return bulk
     parts: list[bytes] = []
     for compare in command.compare:
         if (guard := _guard(compare)) is None:
