@@ -3,7 +3,6 @@ several certificates in any order, certificate and key in one file."""
 
 from __future__ import annotations
 
-import codecs
 import os
 import re
 import ssl
@@ -12,12 +11,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from racos.text import encoding_of
+
 __all__ = ["Block", "TlsFileError", "certificates", "load_pair", "private_key", "read_blocks"]
 
 _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\s(.*?)-----END \1-----", re.DOTALL)
 _CERTIFICATES = ("CERTIFICATE", "X509 CERTIFICATE")
 _KEY = "PRIVATE KEY"
-_UTF_16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 class TlsFileError(Exception):
@@ -35,11 +35,12 @@ def read_blocks(path: str) -> list[Block]:
         data = Path(path).read_bytes()
     except OSError as error:
         raise TlsFileError(f"{path}: {(error.strerror or str(error)).lower()}") from None
-    text = data.decode("utf-16" if data[:2] in _UTF_16 else "latin-1")
+    text = data.decode(encoding_of(data), "replace")
     blocks = []
     for match in _BLOCK.finditer(text):
         lines = [line.strip() for line in match[2].splitlines()]
-        body = "\n".join(lines).strip("\n")
+        # Python's ssl takes nothing but ASCII; OpenSSL is to say that the block is damaged.
+        body = "\n".join(lines).strip("\n").encode("ascii", "replace").decode()
         blocks.append(
             Block(match[1], f"-----BEGIN {match[1]}-----\n{body}\n-----END {match[1]}-----\n")
         )
@@ -109,7 +110,7 @@ def _as_file(text: str) -> Iterator[str]:
     """The path of a file in memory: Python's ssl takes certificates from files only."""
     descriptor = os.memfd_create("tls")
     try:
-        os.write(descriptor, text.encode("latin-1"))
+        os.write(descriptor, text.encode())
         yield f"/proc/self/fd/{descriptor}"
     finally:
         os.close(descriptor)

@@ -11,6 +11,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError, load_pair, read_blocks
 from tests.tls.pki import Pki
 
@@ -33,10 +34,21 @@ def pki(tmp_path: Path) -> Pki:
         lambda text: f"subject=CN = n1\nBag Attributes\n{text}\nend\n".encode(),
         lambda text: text.encode("utf-8-sig"),
         lambda text: text.encode("utf-16"),
+        lambda text: text.encode("utf-16-le"),
+        lambda text: text.encode("utf-16") + b"\n",
         lambda text: text.replace("\n", "\n    ").encode(),
         lambda text: text.rstrip("\n").encode(),
     ],
-    ids=["CRLF", "text around", "UTF-8 with a mark", "UTF-16", "indented", "no last line end"],
+    ids=[
+        "CRLF",
+        "text around",
+        "UTF-8 with a mark",
+        "UTF-16",
+        "UTF-16 without a mark",
+        "UTF-16 and a byte",
+        "indented",
+        "no last line end",
+    ],
 )
 def test_certificates_and_keys_as_people_save_them(pki: Pki, change: Change) -> None:
     cert, key = map(Path, pki.issue("n1"))
@@ -114,3 +126,14 @@ def test_nothing_is_left_open(pki: Pki) -> None:
     load(cert, key)
     assert len(os.listdir("/proc/self/fd")) == before
     assert [block.label for block in read_blocks(key)] == ["PRIVATE KEY"]
+
+
+@pytest.mark.parametrize("junk", [b"\xff", "…".encode()])
+def test_a_block_with_characters_beyond_ascii_is_named(pki, junk):
+    cert, key = pki.issue("n1")
+    data = Path(cert).read_bytes()
+    Path(cert).write_bytes(data[:50] + junk + data[50:])
+    with pytest.raises(TlsFileError, match=cert):
+        load(cert, key)
+    with pytest.raises(TlsFileError, match=cert):
+        ClientTls(cacert=cert).context()

@@ -6,7 +6,6 @@ otherwise than a person does (`name: no`, a list of URLs) is taken as it stands 
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -15,6 +14,7 @@ import yaml
 
 from racos.node.settings.flag_table import Flag, Kind
 from racos.node.settings.flags import ConfigError, check_kind, is_known, lookup
+from racos.text import encoding_of
 
 __all__ = ["Setting", "read_file"]
 
@@ -126,14 +126,8 @@ def _text_of(path: str) -> str:
         raise ConfigError(f"--config-file {path}: {reason}") from None
     if len(data) > BYTES_MAX:
         raise ConfigError(f"{path}: larger than {BYTES_MAX // 1024} KiB: not a configuration")
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        encoding = "utf-16"
-    elif b"\0" in data[:2]:
-        encoding = "utf-16-be" if data[0] == 0 else "utf-16-le"
-    else:
-        encoding = "utf-8-sig"
     try:
-        return data.decode(encoding)
+        return data.decode(encoding_of(data))
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
         raise _wrong(path, line, "not text in UTF-8 or UTF-16") from None
