@@ -116,6 +116,9 @@ class Receiver:
         # With --subscribe '#' the positions of bridges come, too.
         if str(message.topic).startswith(ROOT.decode()):
             return False
+        if self._inward.keys.key(str(message.topic)).startswith(ROOT):
+            _LOG.warning("left out topic %s, whose key would be a bridge's own", message.topic)
+            return False
         if message.topic.matches(self._inward.subscription):
             return True
         # It has waited since --subscribe was another one.

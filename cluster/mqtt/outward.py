@@ -25,9 +25,14 @@ _LOG: Final = logging.getLogger("racos.mqtt")
 _ANSWERS_MAX: Final = 32  # of the watch that wait; more stay with the member
 _SAVE_SECONDS: Final = 0.25  # between positions
 _CHECK_SECONDS: Final = 5.0
+_LOOK_SECONDS: Final = 1.0  # between two looks at whether the store has gone back
 _MARK_SECONDS: Final = 5.0
 _LAST_SECONDS: Final = 10.0  # for what is in flight at the end
 _BARRIER: Final = b"?"
+_UNDONE: Final = (
+    "racos has lost changes that were sent, as after a restore; sending all keys. "
+    "Topics of keys that the lost changes created are not cleared"
+)
 
 
 class Sender:
@@ -80,10 +85,17 @@ class Sender:
                     continue
             answers = asyncio.Queue[Seen | None](_ANSWERS_MAX)
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._watch(answers, revision + 1))
+                watching = group.create_task(self._watch(answers, revision + 1))
+                looking = group.create_task(self._look_for_restore(answers))
                 while changes := await _waiting(answers):
                     await self._forward(link, pipeline, changes)
-            _LOG.warning("changes after revision %d are compacted; sending all keys", revision)
+                watching.cancel()
+                looking.cancel()
+            if await self._ledger.is_undone():
+                _LOG.warning(_UNDONE)
+            else:
+                _LOG.warning("changes after revision %d are compacted; sending all keys", revision)
+            await pipeline.rewind()
             position = await self._ledger.position()
             revision = 0
 
@@ -94,6 +106,12 @@ class Sender:
                 await answers.put(change)
         except Compacted:
             await answers.put(None)
+
+    async def _look_for_restore(self, answers: asyncio.Queue[Seen | None]) -> None:
+        """Likewise. A watch does not tell: it waits until its revision comes a second time."""
+        while not await self._ledger.is_undone():  # noqa: ASYNC110 (there is no event for it)
+            await asyncio.sleep(_LOOK_SECONDS)
+        await answers.put(None)
 
     async def _forward(self, link: Link, pipeline: Pipeline, changes: Sequence[Seen]) -> None:
         """Sends changes as they came, after noting the keys that are new."""
@@ -130,13 +148,14 @@ class Sender:
     async def _send_all(self, pipeline: Pipeline, position: Position | None) -> int:
         """Sends the present state; its revision. Raises Compacted."""
         prefix, topics = self._outward
+        # One for both passes: a key that went between them would be neither cleared nor watched.
+        revision = await self._ledger.revision()
         if position is not None:
-            await self._clear(pipeline, TopicTemplate(position.topic, position.prefix))
+            await self._clear(pipeline, TopicTemplate(position.topic, position.prefix), revision)
         # From here on topics are those of these settings. Revision 0: there is more to send.
         await self._ledger.advance(0, self._outward)
-        revision = sent = 0
-        async for page in self._store.pages(prefix or b"\0", end_of(prefix)):
-            revision = revision or page.header.revision
+        sent = 0
+        async for page in self._store.pages(prefix or b"\0", end_of(prefix), revision=revision):
             entries = [entry for entry in page.kvs if not entry.key.startswith(ROOT)]
             await self._ledger.note([entry.key for entry in entries], topics)
             for entry in entries:
@@ -148,13 +167,14 @@ class Sender:
         _LOG.info("sent all %d keys as of revision %d", sent, revision)
         return revision
 
-    async def _clear(self, pipeline: Pipeline, former: TopicTemplate) -> None:
-        """Clears what was sent for keys that are gone, or now have another topic."""
+    async def _clear(self, pipeline: Pipeline, former: TopicTemplate, revision: int) -> None:
+        """Clears what was sent for keys that are gone by then, or now have another topic."""
         prefix, topics = self._outward
         async for keys in self._ledger.noted():
             gone = set(keys)
             if keys:
-                async for page in self._store.pages(keys[0], keys[-1] + b"\0", keys_only=True):
+                span = keys[0], keys[-1] + b"\0"
+                async for page in self._store.pages(*span, revision=revision, keys_only=True):
                     gone -= {entry.key for entry in page.kvs if entry.key.startswith(prefix)}
             for key in keys:
                 topic = former.topic(key)
@@ -171,10 +191,13 @@ class Sender:
             _LOG.info("--prefix or --topic is new: sending all keys")
             return 0
         marked = await self._marked(link)
+        if 0 < position.revision < (marked or 0) or await self._ledger.is_undone():
+            _LOG.warning(_UNDONE)
+            return 0
         if marked is None:
             return position.revision
         if marked < position.revision:
-            _LOG.warning("the broker has lost what came after revision %d; sending it", marked)
+            _LOG.warning("the broker may lack what came after revision %d; sending it", marked)
         return min(marked, position.revision)
 
     async def _marked(self, link: Link) -> int | None:
@@ -221,8 +244,9 @@ class Sender:
         pipeline.progress.clear()
         if pipeline.settled:
             revision = pipeline.settled
-            await link.publish(self._mark, str(revision), qos=1, retain=True)
+            # In this order, a broker that is further than the store shows a restore.
             await self._ledger.advance(revision, self._outward)
+            await link.publish(self._mark, str(revision), qos=1, retain=True)
 
 
 async def _waiting(answers: asyncio.Queue[Seen | None]) -> list[Seen]:

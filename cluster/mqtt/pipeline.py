@@ -113,6 +113,11 @@ class Pipeline:
         while self._flights:
             await self._wait()
 
+    async def rewind(self) -> None:
+        """As `drain`; then checkpoints may have lower revisions than before."""
+        await self.drain()
+        self.settled = 0
+
     def check(self) -> None:
         """Raises LinkLost if the broker has not answered for too long."""
         if self._flights and time.monotonic() - self._flights[0].since > _ACKNOWLEDGED_SECONDS:

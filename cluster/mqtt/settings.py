@@ -12,12 +12,13 @@ from urllib.parse import unquote, urlsplit
 
 from racos.endpoints import listed
 from racos.hosts import check_host
+from racos.text import encoding_of
 from racos.tls.client import ClientTls
 from racos.tls.pem import TlsFileError
 from racos.unix_socket import socket_path
 
 from ..spec import ClusterError
-from .topics import KeyTemplate, TopicTemplate, overlap
+from .topics import KeyTemplate, TopicTemplate, fixed_part, overlap
 
 __all__ = [
     "ROOT",
@@ -139,13 +140,14 @@ class Settings(NamedTuple):
 
 
 def password_of(file: Path | None, variable: str) -> str:
-    """What stands in the file, without the end of its line; else what the variable has."""
+    """What stands in the file, without line ends around it; else what the variable has."""
     if file is None:
         return variable
+    data = file.read_bytes()
     try:
-        return file.read_text().rstrip("\r\n")
+        return data.decode(encoding_of(data)).strip("\r\n")
     except UnicodeDecodeError:
-        raise ClusterError(f"{file}: a password in UTF-8 is expected") from None
+        raise ClusterError(f"{file}: a password in UTF-8 or UTF-16 is expected") from None
 
 
 def endpoints_of(text: str) -> Sequence[str]:
@@ -184,7 +186,7 @@ def _check_subscription(text: str) -> None:
 
 def _check_loop(outward: Outward, inward: Inward) -> None:
     """What came in must not go out to where it comes in again."""
-    fixed = re.split("[+#]", inward.subscription, maxsplit=1)[0]
+    fixed = fixed_part(inward.subscription)
     if overlap(outward.topics.beginning, fixed) and overlap(outward.prefix, inward.keys.beginning):
         raise ClusterError(
             "messages would go round in a loop: --subscribe takes in what --topic sends, and "

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Self
 
 from ..spec import ClusterError
 
-__all__ = ["KeyTemplate", "TopicTemplate", "escape", "overlap", "unescape"]
+__all__ = ["KeyTemplate", "TopicTemplate", "escape", "fixed_part", "overlap", "unescape"]
 
 TOPIC_BYTES_MAX: Final = 65_535
 _HEAD_CHARACTERS: Final = 1000  # that a topic keeps of a key which is too long
@@ -98,7 +98,7 @@ class KeyTemplate:
 
     def __init__(self, text: str, subscription: str) -> None:
         self._parts = _Template.read("--into", text, ("topic", "name"))
-        fixed = re.split("[+#]", subscription, maxsplit=1)[0]
+        fixed = fixed_part(subscription)
         self._cut = len(fixed) if self._parts.field == "name" else 0
         self.beginning = (self._parts.before + fixed[self._cut :]).encode()  # of all keys
 
@@ -106,6 +106,11 @@ class KeyTemplate:
         return (
             self._parts.before.encode() + unescape(topic[self._cut :]) + self._parts.after.encode()
         )
+
+
+def fixed_part(subscription: str) -> str:
+    """What stands before its first wildcard. No topic has the group of a shared one."""
+    return re.split("[+#]", re.sub(r"^\$share/[^/]*/", "", subscription), maxsplit=1)[0]
 
 
 def overlap(one: str | bytes, other: str | bytes) -> bool:

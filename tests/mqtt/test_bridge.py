@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
 import signal
 import time
 from collections.abc import Iterator
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 
@@ -22,7 +24,7 @@ from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
 from racos.tls.client import ClientTls
-from tests.e2e.backups import etcdctl
+from tests.e2e.backups import etcdctl, restore_into
 
 from .kills import campaign
 from .listener import Listener, retained
@@ -316,6 +318,22 @@ def test_a_bridge_that_is_not_let_in_any_more_drops_no_message(broker, tmp_path)
             wait_until(lambda: etcdctl(there, "get", "/shut/a") == "/shut/a\n1\n", "the message")
 
 
+@asynccontextmanager
+async def sending(name, broker, store):
+    """A bridge in this process, from /NAME/ to NAME/."""
+    version = Version("3.1.1" if broker.options else "5")
+    place = Place.read(broker.url, "", ClientTls(), version)
+    settings = Settings.read(name, place, (f"/{name}/", name + "/{name}"), (None, None))
+    sender, stopping = Sender(settings, settings.outward, store), asyncio.Event()
+    running = asyncio.create_task(sender.run(await sender.connect(), stopping))
+    try:
+        yield
+    finally:
+        stopping.set()
+        await running
+        await store.close()
+
+
 async def test_a_key_that_goes_while_all_are_sent_leaves_no_message(member, broker, keys) -> None:
     class Compacting(Store):
         async def pages(self, start, end, **options):
@@ -327,19 +345,91 @@ async def test_a_key_that_goes_while_all_are_sent_leaves_no_message(member, brok
 
     for number in range(20):
         keys.put(f"/all/{number:02}", b"1")
-    version = Version("3.1.1" if broker.options else "5")
-    place = Place.read(broker.url, "", ClientTls(), version)
-    settings = Settings.read("all", place, ("/all/", "all/{name}"), (None, None))
-    store, stopping = Compacting(member.endpoints(), ClientTls(), "", ""), asyncio.Event()
-    sender = Sender(settings, settings.outward, store)
-    sending = asyncio.create_task(sender.run(await sender.connect(), stopping))
-    try:
+    async with sending("all", broker, Compacting(member.endpoints(), ClientTls(), "", "")):
         wanted = {f"all/{number:02}": b"1" for number in range(1, 20)}
         await asyncio.to_thread(settled, broker.port, "all/#", wanted)
-    finally:
-        stopping.set()
-        await sending
-        await store.close()
+
+
+async def test_a_key_that_goes_right_before_all_are_sent_leaves_no_message(member, broker, keys):
+    class Deleting(Store):
+        def pages(self, start, end, **options):
+            if start == b"/late/":
+                keys.delete("/late/a")
+            return super().pages(start, end, **options)
+
+    keys.put("/late/a", b"1")
+    async with sending("late", broker, Store(member.endpoints(), ClientTls(), "", "")):
+        await asyncio.to_thread(settled, broker.port, "late/#", {"late/a": b"1"})
+    keys.compact(keys.put("/late/b", b"1"))
+    async with sending("late", broker, Deleting(member.endpoints(), ClientTls(), "", "")):
+        await asyncio.to_thread(settled, broker.port, "late/#", {"late/b": b"1"})
+
+
+@pytest.mark.parametrize("name", ["running", "overtaken", "restarted"])
+def test_the_broker_follows_a_cluster_that_is_restored_from_a_backup(broker, tmp_path, name):
+    options = (f"--name={name}", "--prefix=/", f"--topic={name}/{{name}}")
+    with (
+        LocalCluster(1) as own,
+        Bridge(tmp_path / "log", broker, own.endpoints(), *options) as bridge,
+    ):
+        bridge.wait_logged("sent all")
+        with connection.channel(own.endpoint("n1"), ClientTls()) as channel:
+            keys = Keys(channel)
+            keys.put("/deleted", b"saved")
+            wait_position(keys, name, keys.put("/changed", b"saved"))
+            etcdctl(f"--endpoints={own.endpoint('n1')}", "snapshot", "save", f"{tmp_path}/db")
+            keys.delete("/deleted")
+            wait_position(keys, name, keys.put("/changed", b"lost"))
+        if name == "restarted":
+            assert bridge.end(signal.SIGTERM) == 0
+        own.stop("n1")
+        shutil.rmtree(own.data_path("n1"))
+        restore_into(own, tmp_path / "db")
+        own.start("n1")
+        own.wait_ready()
+        with connection.channel(own.endpoint("n1"), ClientTls()) as channel:
+            for _ in range(20 if name == "overtaken" else 1):  # revisions that were sent before
+                Keys(channel).put("/new", b"1")
+        if name == "restarted":
+            bridge.start()
+        wanted = {f"{name}/deleted": b"saved", f"{name}/changed": b"saved", f"{name}/new": b"1"}
+        settled(broker.port, f"{name}/#", wanted)
+        assert bridge.log.read_text().count("as after a restore") == 1
+
+
+def test_no_message_changes_what_bridges_keep(member, broker, keys, tmp_path):
+    options = ("--name=bare", "--subscribe=bare/#", "--into={name}")
+    with (
+        Bridge(tmp_path / "log", broker, member.endpoints(), *options) as bridge,
+        Listener(broker.port, "none") as client,
+    ):
+        bridge.wait_logged("subscribed")
+        client.publish("bare/racos-mqtt/bare/subscription", b"other")
+        client.publish("bare/bare-key", b"1")
+        wait_until(lambda: keys.has(b"bare-key"), "the second message")
+        assert list(keys.below("racos-mqtt/bare/").values()) == [b"bare/#"]
+        bridge.wait_logged("left out topic bare/racos-mqtt/")
+
+
+def test_a_position_that_somebody_has_overwritten_is_named(member, broker, keys, tmp_path):
+    keys.put("racos-mqtt/odd/position", b"17")
+    options = ("--name=odd", "--prefix=/odd/", "--topic=odd/{name}")
+    bridge = Bridge(tmp_path / "log", broker, member.endpoints(), *options)
+    assert bridge.wait_end() == 1
+    assert bridge.log.read_text().splitlines()[-1].startswith("racos: key racos-mqtt/odd/position")
+
+
+@needs_mosquitto
+def test_the_group_of_a_shared_subscription_is_no_part_of_a_key(member, broker, keys, tmp_path):
+    options = ("--name=shared", "--subscribe=$share/group/shared/#", "--into=/shared/{name}")
+    with (
+        Bridge(tmp_path / "log", broker, member.endpoints(), *options) as bridge,
+        Listener(broker.port, "none") as client,
+    ):
+        bridge.wait_logged("subscribed")
+        client.publish("shared/door", b"open")
+        wait_until(lambda: keys.below("/shared/"), "the message")
+        assert keys.below("/shared/") == {b"/shared/door": b"open"}
 
 
 def test_another_subscription_replaces_the_first(

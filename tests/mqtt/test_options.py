@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.commands import run
-from cluster.mqtt.settings import endpoints_of
+from cluster.mqtt.settings import endpoints_of, password_of
 
 OUT = ("--prefix=/a/", "--topic=a/{name}")
 BROKER = "--broker=mqtt://127.0.0.1"
@@ -67,6 +67,13 @@ def test_bad_options(
     assert told in refusal(capsys, BROKER, *options)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("form", ["{}", "{}\n", "\r\n{}\r\n\r\n"])
+def test_a_password_as_editors_save_it(tmp_path, encoding, form):
+    (tmp_path / "password").write_bytes(form.format("sécret ").encode(encoding))
+    assert password_of(tmp_path / "password", "") == "sécret "
+
+
 def test_a_password_needs_a_user(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     file = tmp_path / "password"
     file.write_text("secret\n")
@@ -77,6 +84,7 @@ def test_a_password_needs_a_user(capsys: pytest.CaptureFixture[str], tmp_path: P
     ("prefix", "topic", "subscribe", "into", "loops"),
     [
         ("/s/", "s/{name}", "s/#", "/s/{name}", True),
+        ("/s/", "s/{name}", "$share/group/s/#", "/s/{name}", True),
         ("/s/", "{key}", "#", "{topic}", True),
         ("/s/", "s/{name}", "+/x", "/s/{name}", True),
         ("/s/", "s/state/{name}", "s/set/#", "/s/{name}", False),
