@@ -96,6 +96,15 @@ TOO_MUCH = {
     "nested gets": lambda server: server.txn(
         pb.TxnRequest(success=[{"request_txn": {"success": ONE_BY_ONE}}])
     ),
+    "list behind a put": lambda server: server.call(
+        "/etcdserverpb.KV/Txn",
+        pb.TxnRequest(
+            success=[
+                {"request_put": {"key": b"a"}},
+                {"request_range": {"key": b"k", "range_end": b"l"}},
+            ]
+        ),
+    ),
     "deletion": lambda server: server.call(
         "/etcdserverpb.KV/DeleteRange", pb.DeleteRangeRequest(**EVERYTHING, prev_kv=True)
     ),

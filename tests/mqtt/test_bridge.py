@@ -16,10 +16,12 @@ import grpc
 import pytest
 
 from cluster import connection
+from cluster.mqtt.ledger import Ledger
 from cluster.mqtt.outward import Sender
 from cluster.mqtt.settings import Broker as Place
-from cluster.mqtt.settings import Settings, Version
+from cluster.mqtt.settings import Outward, Settings, Version
 from cluster.mqtt.store import Store
+from cluster.mqtt.topics import TopicTemplate
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
@@ -389,12 +391,28 @@ def test_the_broker_follows_a_cluster_that_is_restored_from_a_backup(broker, tmp
         own.wait_ready()
         with connection.channel(own.endpoint("n1"), ClientTls()) as channel:
             for _ in range(20 if name == "overtaken" else 1):  # revisions that were sent before
-                Keys(channel).put("/new", b"1")
-        if name == "restarted":
-            bridge.start()
+                newest = Keys(channel).put("/new", b"1")
+            if name == "restarted":
+                bridge.start()
+            wait_position(Keys(channel), name, newest)
         wanted = {f"{name}/deleted": b"saved", f"{name}/changed": b"saved", f"{name}/new": b"1"}
         settled(broker.port, f"{name}/#", wanted)
         assert bridge.log.read_text().count("as after a restore") == 1
+
+
+async def test_a_position_that_was_lost_is_not_written_over_unnoticed(member, keys):
+    store = Store(member.endpoints(), ClientTls(), "", "")
+    ledger, outward = Ledger(store, "over"), Outward(b"", TopicTemplate("{key}", b""))
+    try:
+        await ledger.advance(keys.put("/over", b"1"), outward)
+        assert not await ledger.is_undone()
+        keys.delete("racos-mqtt/over/position")
+        await ledger.advance(keys.put("/over", b"2"), outward)
+        assert await ledger.is_undone()
+        await ledger.advance(0, outward)
+        assert not await ledger.is_undone()
+    finally:
+        await store.close()
 
 
 def test_no_message_changes_what_bridges_keep(member, broker, keys, tmp_path):
