@@ -13,7 +13,7 @@ from racos.mvcc.command import Put, Txn
 from racos.node.requests import plain_puts
 from racos.varint import number_at, varint
 
-PUTS_MIN: Final = 4  # fewer are written as quickly by `short_commands`
+PUTS_MIN: Final = 4  # the usual short transactions shall not pay for a look here
 _COMMANDS, _TXN = 0x0A, 0x1A  # the tags of Batch.commands and Command.txn
 _INSIDE: Final = 0x12  # that of Txn.success, and of Operation.put
 _USUAL: Final = Put(b"")[2:]  # no lease and no options
