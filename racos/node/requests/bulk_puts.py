@@ -11,7 +11,7 @@ from typing import Final
 
 from racos.mvcc.command import Put, Txn
 from racos.node.requests import plain_puts
-from racos.varint import number_at, varint
+from racos.varint import number_at
 
 PUTS_MIN: Final = 4  # the usual short transactions shall not pay for a look here
 _COMMANDS, _TXN = 0x0A, 0x1A  # the tags of Batch.commands and Command.txn
@@ -21,7 +21,7 @@ _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in bet
 
 
 def encode(txn: Txn, inline_limit: int) -> bytes | None:
-    """A batch of this one transaction; None of another kind, or if a value is to be coded."""
+    """The message of such a transaction; None of another kind, or if a value is to be coded."""
     if txn.compare or txn.failure:
         return None
     parts: list[bytes] = []
@@ -33,9 +33,7 @@ def encode(txn: Txn, inline_limit: int) -> bytes | None:
             return None
         before_key, before_value = plain_puts.heads(len(key), len(value), 0, outer=_INSIDE)
         parts += before_key, key, before_value, value
-    joined = b"".join(parts)
-    size = varint(len(joined))
-    return b"%c%b%c%b%b" % (_COMMANDS, varint(1 + len(size) + len(joined)), _TXN, size, joined)
+    return b"".join(parts)
 
 
 def decode(

@@ -52,7 +52,7 @@ def encode(command: Command, inline_limit: int) -> bytes | None:
         return None
     is_long = len(command.success) >= bulk_puts.PUTS_MIN
     if is_long and (bulk := bulk_puts.encode(command, inline_limit)):
-        return bulk
+        return _heads(_FIRST, _TXN, len(bulk)) + bulk
     parts: list[bytes] = []
     for compare in command.compare:
         if (guard := _guard(compare)) is None:
