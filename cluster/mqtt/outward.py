@@ -86,10 +86,9 @@ class Sender:
             answers = asyncio.Queue[Seen | None](_ANSWERS_MAX)
             async with asyncio.TaskGroup() as group:
                 watching = group.create_task(self._watch(answers, revision + 1))
-                looking = group.create_task(self._look_for_restore(answers))
+                looking = group.create_task(self._look_for_restore(answers, watching))
                 while changes := await _waiting(answers):
                     await self._forward(link, pipeline, changes)
-                watching.cancel()
                 looking.cancel()
             if await self._ledger.is_undone():
                 _LOG.warning(_UNDONE)
@@ -107,10 +106,13 @@ class Sender:
         except Compacted:
             await answers.put(None)
 
-    async def _look_for_restore(self, answers: asyncio.Queue[Seen | None]) -> None:
+    async def _look_for_restore(
+        self, answers: asyncio.Queue[Seen | None], watching: asyncio.Task[None]
+    ) -> None:
         """Likewise. A watch does not tell: it waits until its revision comes a second time."""
         while not await self._ledger.is_undone():  # noqa: ASYNC110 (there is no event for it)
             await asyncio.sleep(_LOOK_SECONDS)
+        watching.cancel()  # `_waiting` would let its answers pass the None again and again
         await answers.put(None)
 
     async def _forward(self, link: Link, pipeline: Pipeline, changes: Sequence[Seen]) -> None:

@@ -25,6 +25,7 @@ from cluster.mqtt.topics import TopicTemplate
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
+from racos.client.watch import Event, Seen
 from racos.tls.client import ClientTls
 from tests.e2e.backups import etcdctl, restore_into
 
@@ -398,6 +399,19 @@ def test_the_broker_follows_a_cluster_that_is_restored_from_a_backup(broker, tmp
         wanted = {f"{name}/deleted": b"saved", f"{name}/changed": b"saved", f"{name}/new": b"1"}
         settled(broker.port, f"{name}/#", wanted)
         assert bridge.log.read_text().count("as after a restore") == 1
+
+
+async def test_changes_without_a_pause_do_not_hide_a_restore(member, broker, keys, caplog):
+    class Busy(Store):
+        async def changes(self, _prefix, revision):
+            if "as after a restore" in caplog.text:
+                return
+            keys.delete("racos-mqtt/busy/position")
+            for _ in range(10_000_000):
+                yield Seen([Event(b"/busy/a", b"1", revision, revision)], revision)
+
+    async with sending("busy", broker, Busy(member.endpoints(), ClientTls(), "", "")):
+        await asyncio.to_thread(wait_until, lambda: "as after a restore" in caplog.text, "its line")
 
 
 async def test_a_position_that_was_lost_is_not_written_over_unnoticed(member, keys):
