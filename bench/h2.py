@@ -213,7 +213,8 @@ class Connection(asyncio.Protocol):
     def close(self) -> None:
         """Close; calls in flight fail, streams end."""
         if self._transport is not None:
-            self._transport.close()
+            # Not `close`: that waits for the server's end of TLS, and the loop may end first.
+            self._transport.abort()
 
     @property
     def in_flight(self) -> int:
@@ -495,12 +496,12 @@ async def connect(endpoint: str, paths: tuple[str, ...], timeout: float) -> Conn
     host, _, port = place.rpartition(":")
     if not host or not port.isdecimal() or int(port) > 0xFFFF:
         raise ConnectionError(f"{endpoint!r} is no endpoint: want HOST:PORT")
-    loop = asyncio.get_running_loop()
+    connection = Connection(paths, place)
     try:
         async with asyncio.timeout(timeout):
             try:
-                _, connection = await loop.create_connection(
-                    lambda: Connection(paths, place),
+                await asyncio.get_running_loop().create_connection(
+                    lambda: connection,
                     host.strip("[]"),
                     int(port),
                     ssl=_tls() if scheme == "https" else None,
@@ -509,11 +510,10 @@ async def connect(endpoint: str, paths: tuple[str, ...], timeout: float) -> Conn
                 raise ConnectionError(f"{endpoint}: the server {explain(error)}") from error
             except (OSError, UnicodeError, TlsFileError) as error:
                 raise ConnectionError(f"{endpoint}: cannot connect: {error}") from error
-            try:
-                await connection.ready
-            except BaseException:
-                connection.close()
-                raise
-    except TimeoutError as error:
-        raise ConnectionError(f"{endpoint}: no answer in {timeout:g} s") from error
+            await connection.ready
+    except BaseException as error:
+        connection.close()
+        if isinstance(error, TimeoutError):
+            raise ConnectionError(f"{endpoint}: no answer in {timeout:g} s") from error
+        raise
     return connection

@@ -395,6 +395,11 @@ async def connect_all(endpoints: Sequence[str], paths: tuple[str, ...]) -> list[
                 group.create_task(connect(endpoint, paths, _CONNECT_TIMEOUT_S))
                 for endpoint in endpoints
             ]
-    except ExceptionGroup as group_error:
-        raise LoadError(str(group_error.exceptions[0])) from group_error
+    except BaseException as error:
+        for task in tasks:
+            if not task.cancelled() and task.exception() is None:
+                task.result().close()
+        if isinstance(error, ExceptionGroup):
+            raise LoadError(str(error.exceptions[0])) from error
+        raise
     return [task.result() for task in tasks]

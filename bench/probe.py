@@ -42,10 +42,10 @@ class _Call(Exchange):
         self.response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
     def answered(self, outcome: Outcome, now: float) -> None:  # noqa: ARG002 (an Exchange's shape)
-        if outcome.status == 0:
-            self.response.set_result(_unframed(self.body))
-        else:
+        if outcome.status != 0:
             self._refuse(f"status {outcome.status}: {outcome.message}")
+        elif not self.response.done():
+            self.response.set_result(_unframed(self.body))
 
     def failed(self, reason: str, now: float) -> None:  # noqa: ARG002 (an Exchange's shape)
         self._refuse(reason)
