@@ -201,7 +201,7 @@ class Client:
 
     def lease(self, ttl: int = 10) -> Lease:
         """Keys put with its `id` live as long as it does."""
-        return Lease(self._connection, ttl, self._settings.attempt)
+        return Lease(self._connection, ttl, self._settings.attempt, max(ttl, self._timeout))
 
     def lock(self, name: Text, *, ttl: int = 10, timeout: float = 60.0) -> locks.Turn:
         return self._turn(name, b"", ttl, timeout)

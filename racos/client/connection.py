@@ -201,6 +201,10 @@ class Connection:
         finally:
             stream.cancel()
 
+    def leave_after(self, seconds: float) -> asyncio.TimerHandle:
+        """Unless this is cancelled, new calls then go to the next member; those under way go on."""
+        return asyncio.get_running_loop().call_later(seconds, self._leave, self._members[0])
+
     async def token(self, seconds: float) -> str:
         """A new one, for plain HTTP; "" where nobody is asked who calls. Raises as `call`."""
         if not self._user:
@@ -250,24 +254,28 @@ class Connection:
             self._members.append(self._members.pop(0))
 
     async def _logged_in(self, member: Member, seconds: float) -> str:
-        if not self._user:
-            return ""
-        async with self._logging_in:  # whoever comes while somebody does it needs not do it again
-            if self._token:
+        if self._token or not self._user:
+            return self._token
+        try:
+            async with asyncio.timeout(seconds), self._logging_in:
+                # Whoever comes while somebody does it needs not do it again.
+                self._token = self._token or await self._log_in(member)
                 return self._token
-            name, _, password = self._user.partition(":")
-            request = rpc_pb2.AuthenticateRequest(name=name, password=password)
-            try:
-                answer = await member.method("Authenticate")(request, timeout=max(seconds, 0.001))
-            except grpc.aio.AioRpcError as error:
-                failure = self._reason(member, error)
-                if str(failure) == _OPEN_TO_ALL:
-                    return ""
-                # What was asked for has not been sent, whatever became of this call.
-                raise (failure if isinstance(failure, Rejected) else Unsent(str(failure))) from None
-            token: str = answer.token
-            self._token = token
-            return token
+        except TimeoutError:
+            self._leave(member)
+            raise Unsent(f"{member.endpoint}: no login in time") from None
+
+    async def _log_in(self, member: Member) -> str:
+        name, _, password = self._user.partition(":")
+        request = rpc_pb2.AuthenticateRequest(name=name, password=password)
+        try:
+            return str((await member.method("Authenticate")(request)).token)
+        except grpc.aio.AioRpcError as error:
+            failure = self._reason(member, error)
+            if str(failure) == _OPEN_TO_ALL:
+                return ""
+            # What was asked for has not been sent, whatever became of this call.
+            raise (failure if isinstance(failure, Rejected) else Unsent(str(failure))) from None
 
     def _reason(self, member: Member, error: grpc.aio.AioRpcError) -> Exception:
         code, text = error.code(), error.details() or ""

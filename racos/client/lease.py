@@ -16,6 +16,7 @@ from racos.client.pool import LEASE_EXISTS, NO_LEASE
 
 RENEWALS = 3  # in the time that a lease lasts
 RETRY_SECONDS = 0.2
+PATIENCE = 1 / 6  # of the time that a lease lasts: then the next member is asked as well
 
 
 class Lease:
@@ -63,6 +64,7 @@ class Lease:
         first = self._loop.time()
         while True:
             begun = self._loop.time()
+            reason = "it was over before the answer came"
             try:
                 request = pb.LeaseGrantRequest(ID=self.id, TTL=self.ttl)
                 answer = await self._connection.call("LeaseGrant", request, tries.seconds)
@@ -74,10 +76,11 @@ class Lease:
                 self._until = first + self.ttl  # an earlier request got through
                 await self._renew()
             except (Unsent, NoAnswer) as failure:
-                if not await tries.again():
-                    raise Unavailable(f"no lease: {failure}") from None
-                continue
-            break
+                reason = str(failure)
+            if self._until > self._loop.time():
+                break
+            if not await tries.again():
+                raise Unavailable(f"no lease: {reason}")
         self._renewing = asyncio.create_task(self._keep())
         return self
 
@@ -111,20 +114,28 @@ class Lease:
             return
 
     async def _keep(self) -> None:
+        asked: set[asyncio.Task[None]] = set()
         try:
             while (left := self._until - self._loop.time()) > 0:
                 # Not before a third of it is over; then again and again.
                 pause = left - self.ttl * (1 - 1 / RENEWALS)
                 await asyncio.sleep(min(left, max(pause, RETRY_SECONDS)))
-                await self._renew()
+                # One that is late goes on beside the next: all members may be as slow.
+                asked.add(renewal := asyncio.create_task(self._renew()))
+                renewal.add_done_callback(asked.discard)
+                await asyncio.wait([renewal], timeout=min(self.left, self.ttl * PATIENCE))
         finally:
             self._ended.set()
+            for renewal in asked:
+                renewal.cancel()
+            await asyncio.gather(*asked, return_exceptions=True)
 
     async def _renew(self) -> None:
         begun = self._loop.time()
         seconds = min(self._attempt, self._until - begun)
         if seconds <= 0:
             return
+        leaving = self._connection.leave_after(self.ttl * PATIENCE)
         try:
             async with self._connection.stream("LeaseKeepAlive", seconds) as stream:
                 async with asyncio.timeout_at(begun + seconds):
@@ -132,4 +143,7 @@ class Lease:
                     answer = await stream.read()
         except (Unsent, NoAnswer, Rejected):
             return
-        self._until = begun + answer.TTL if answer.TTL > 0 else begun
+        finally:
+            leaving.cancel()
+        if not self.is_lost:  # answers come in any order, and none takes a loss back
+            self._until = max(self._until, begun + answer.TTL) if answer.TTL > 0 else begun
