@@ -303,6 +303,7 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
         kill=kill,
         progress=progress,
         back=Return(case.back, downed, cluster.start) if cluster and case.back else None,
+        directory=cluster.directory if cluster is not None else None,
     )
     is_metered = cluster is not None and not case.back  # new processes would be missed
     async with pausing:

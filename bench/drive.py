@@ -88,6 +88,7 @@ class Drive:
         kill: Kill | None,
         progress: Watcher,
         back: Return | None = None,
+        directory: Path | None = None,
     ) -> None:
         self._specs = specs
         self._warm_up = warm_up
@@ -96,6 +97,7 @@ class Drive:
         self._server_ports = server_ports
         self._kill = kill
         self._back = back
+        self._directory = directory
         self._progress = progress
         self._done = [0] * len(specs)
         self._workers: list[Process] = []
@@ -170,7 +172,7 @@ class Drive:
         self._progress.note("warming up")
         await self._show_until(begin, start, ())
         self._progress.note("measuring")
-        meter, wire = Meter(self._server_pids), WireMeter(self._server_ports)
+        meter, wire = Meter(self._server_pids, self._directory), WireMeter(self._server_ports)
         if self._kill is None:
             # Listing connections takes the kernel milliseconds, so only before they are closed.
             await self._show_until(end - _SAMPLE_S, start, (meter,))

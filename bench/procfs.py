@@ -8,12 +8,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from .device import written_to
+
 
 class Usage(NamedTuple):
     """Since the start of a process, or summed over several."""
 
     cpu_s: float  # user and system time of all threads; the kernel counts in ticks of 10 ms
-    written_bytes: int  # caused to be sent to the storage layer
+    written_bytes: int  # of the page cache made dirty, or written past it
 
     def __add__(self, other: object) -> Usage:
         assert isinstance(other, Usage)
@@ -61,14 +63,22 @@ def disk_bytes(directory: Path) -> int:
 
 
 class Meter:
-    """Usage of some processes since the meter was made; one that ends keeps its last reading."""
+    """Usage of some processes since the meter was made; one that ends keeps its last reading.
 
-    def __init__(self, pids: Sequence[int]) -> None:
+    Linux charges a process a whole large page of its cache for a write of which one block goes to
+    the disk. The device's count has what other programs write instead. So with the `directory`
+    that they write in, the smaller of the two counts is taken.
+    """
+
+    def __init__(self, pids: Sequence[int], directory: Path | None = None) -> None:
+        self._directory = directory
+        self._device_start = self._device_last = self._device()
         self._start = {pid: seen for pid in pids if (seen := usage(pid)) is not None}
         self._last = dict(self._start)
 
     def sample(self) -> None:
         """Read all that still run."""
+        self._device_last = self._device()
         for pid in self._start:
             seen = usage(pid)
             if seen is not None:
@@ -79,4 +89,12 @@ class Meter:
         total = Usage(0.0, 0)
         for pid, start in self._start.items():
             total += self._last[pid] - start
-        return total
+        if self._device_start is None or self._device_last is None:
+            return total
+        sent = self._device_last - self._device_start
+        if sent <= 0:  # its statistics are switched off
+            return total
+        return total._replace(written_bytes=min(total.written_bytes, sent))
+
+    def _device(self) -> int | None:
+        return None if self._directory is None else written_to(self._directory)

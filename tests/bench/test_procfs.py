@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from bench import procfs
+from bench.device import written_to
 from bench.procfs import Meter, Usage, usage
 from bench.systems import filesystem_of
 
@@ -54,6 +56,31 @@ def test_meter_counts_written_bytes_and_keeps_them_after_the_end(tmp_path: Path)
         assert meter.used().written_bytes >= 0
     else:
         assert size <= meter.used().written_bytes < 2 * size
+
+
+def test_the_device_counts_what_is_synced(tmp_path):
+    assert written_to(Path("/proc")) is None
+    if not (before := written_to(tmp_path)):
+        pytest.skip("no device that counts")
+    with (tmp_path / "file").open("wb", buffering=0) as file:
+        file.write(os.urandom(1 << 20))
+        os.fsync(file)
+    assert written_to(tmp_path) - before >= 1 << 20
+
+
+@pytest.mark.parametrize(
+    ("device", "counted"),
+    [((512, 4608), 4096), ((512, 1 << 30), 65536), ((512, 512), 65536), ((None, None), 65536)],
+    ids=["large pages", "others write", "no statistics", "no device"],
+)
+def test_no_more_is_counted_than_the_device_got(monkeypatch, device, counted):
+    # Made-up readings: other tests write to the real device meanwhile.
+    charged, sent = iter([Usage(0, 0), Usage(1, 65536)]), iter(device)
+    monkeypatch.setattr(procfs, "usage", lambda _: next(charged))
+    monkeypatch.setattr(procfs, "written_to", lambda _: next(sent))
+    meter = Meter([1], Path())
+    meter.sample()
+    assert meter.used() == Usage(1, counted)
 
 
 def test_filesystem() -> None:
