@@ -272,6 +272,13 @@ class Turn(NamedTuple):
         return (self.session.repetition - 1) * self.plan.windows + self.window + 1
 
 
+async def _kill_of_leader(cluster: Supervisor, endpoints: list[str], after: float) -> Kill:
+    """The worst case for a system that has one."""
+    victim = endpoints[await leader_position(endpoints)]
+    name = next(each for each in cluster.names if cluster.endpoint(each) == victim)
+    return Kill(after, name, cluster.kill)
+
+
 async def _measure(turn: Turn, progress: Progress) -> Measurement:
     plan, case, cluster = turn.plan, turn.case, turn.cluster
     endpoints = list(cluster.endpoints() if cluster is not None else plan.endpoints)
@@ -287,12 +294,7 @@ async def _measure(turn: Turn, progress: Progress) -> Measurement:
     endpoints = endpoints[: plan.writers]
     told = (await member_status(endpoints[0])).version
     revision = await leftovers.clear(endpoints[0], case)
-    kill = None
-    if cluster is not None and case.kill:
-        # The leader, where there is one: the worst case for a system that has one.
-        victim = endpoints[await leader_position(endpoints)]
-        name = next(each for each in cluster.names if cluster.endpoint(each) == victim)
-        kill = Kill(case.kill, name, cluster.kill)
+    kill = await _kill_of_leader(cluster, endpoints, case.kill) if cluster and case.kill else None
     before = resident_bytes(cluster.pids()) if cluster is not None else None
     drive = Drive(
         specs=specs_of(turn, endpoints, revision),
