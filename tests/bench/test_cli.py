@@ -116,7 +116,9 @@ def test_programs_get_figures_and_nothing_else(etcd: Supervisor) -> None:
 
 @pytest.mark.process
 @pytest.mark.slow
-def test_gets_on_a_cluster_of_its_own(tmp_path: Path) -> None:
+def test_gets_on_a_cluster_of_its_own(tmp_path: Path, monkeypatch) -> None:
+    metered = []
+    monkeypatch.setattr("bench.procfs.written_to", metered.append)
     report = tmp_path / "report.json"
     result = invoke(
         *("get", "--only", "etcd", "--nodes", "1", "--size", "8", "--size", "64k"),
@@ -132,6 +134,7 @@ def test_gets_on_a_cluster_of_its_own(tmp_path: Path) -> None:
         assert each["server_cpu_s"] > 0
         assert each["wire_bytes"] > 0
     assert list((tmp_path / "data").iterdir()) == []  # what the clusters wrote is gone
+    assert {each.is_relative_to(tmp_path / "data") for each in metered} == {True}
 
 
 @pytest.mark.process

@@ -8,9 +8,12 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from etcdshim.pb import rpc_pb2 as pb
 from racos.client import Client, ClientTls
 from racos.client.calls import Unsent
 from racos.client.connection import Connection
+from racos.client.lease import Lease
+from tests.client import virtual
 from tests.timing import assert_time
 
 pytestmark = pytest.mark.slow
@@ -100,3 +103,49 @@ async def test_waiting_for_the_login_of_others_is_part_of_a_try(address):
         await connection.close()
     assert {type(each) for each in failures} == {Unsent}
     assert_time(took, 2.0, "seconds until calls of 0.2 s had ended")
+
+
+async def test_a_login_that_hangs_goes_to_the_next_member(address):
+    async with (
+        linked(address) as (link, first),
+        Client([first, address], user="ann:pencil") as client,
+    ):
+        await client.get("any")  # no token comes of it, as nobody is asked who calls
+        link.delay = FOR_EVER
+        assert await client.get("any") is None
+
+
+class Scripted:
+    """A connection whose renewals are each answered at a time, with a TTL."""
+
+    def __init__(self, *answers):
+        self.answers = iter(answers)
+
+    async def call(self, *_):
+        return pb.LeaseGrantResponse(TTL=3)
+
+    def leave_after(self, _):
+        return asyncio.Future()
+
+    @asynccontextmanager
+    async def stream(self, *_):
+        yield self
+
+    async def write(self, _):
+        pass
+
+    async def read(self):
+        when, ttl = next(self.answers)
+        await asyncio.sleep(when - asyncio.get_running_loop().time())
+        return pb.LeaseKeepAliveResponse(TTL=ttl)
+
+
+@pytest.mark.parametrize(("newer", "left"), [(0, 0.0), (3, 2.35)])
+def test_an_overtaken_renewal_changes_nothing(newer, left):
+    async def hold():
+        # Asked for at 1.0 and 1.7.
+        async with Lease(Scripted((2.3, 3), (2.25, newer)), 3, 2.0) as lease:
+            await asyncio.sleep(2.35)
+            return lease.left
+
+    assert virtual.run(hold()) == pytest.approx(left)
