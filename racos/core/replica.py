@@ -92,7 +92,12 @@ class Replica:
             self._became_decided,
         )
         self.switch = Switch(
-            self.me, self.quorum, self.configs, settings.lane_off_after, settings.rounds_max
+            self.me,
+            self.quorum,
+            self.configs,
+            settings.lane_off_after,
+            settings.rounds_max,
+            settings.lane_off_after_break,
         )
         self._repeater = Repeater(self.me, self.quorum, self.window, self.outbox)
         self.vow = Vow(
@@ -166,7 +171,7 @@ class Replica:
         else:
             if self.peers.trips.due(now):
                 self._send_probe(NO_READ)
-            self.switch.tick(now, self.peers.suspected(now))
+            self.switch.tick(now, self.peers.suspected(now), self.window.round)
             self._nulls.settle(self.peers.idle(now), self.highest_round)
             # In steps, as nobody may have seen what lies too far above (lanes.REACH_WINDOWS).
             self._saw(min(self._goal, self.window.round + self.settings.rounds_max // 2))
@@ -203,6 +208,7 @@ class Replica:
     def peer_up(self, peer: int) -> None:
         """A connection to the peer stands: say again what it may have missed."""
         self.peers.heard(peer, self.now)
+        self.switch.connected(peer)
         self.peers.trips.soon(1 << peer)
         self._say_beat(peer)
         self._repeater.say_all(peer)
@@ -210,6 +216,7 @@ class Replica:
     def peer_down(self, peer: int) -> None:
         self._heard &= ~(1 << peer)
         self.peers.became_down(peer)
+        self.switch.disconnected(peer, self.window.round, self.now)
 
     def receive(self, sender: int, message: Message) -> None:
         """A message from another replica (or, from `persisted`, this replica's own promise)."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import Final, NamedTuple
 
 from racos.core.agreement import Patience
@@ -29,3 +30,4 @@ class Settings(NamedTuple):
     # Of read leases. What a clock gains or loses in a second, at most; 0: there are none.
     clock_drift: float = 0.0
     owes_leases: bool = False  # an earlier life may have granted some
+    lane_off_after_break: float = inf  # of its connection, while others write: switch the lane off

@@ -969,6 +969,7 @@ def settings_of(config: NodeConfig, identity: Identity) -> Settings:
         rounds_max=ROUNDS_MAX,
         suspect_after=config.suspect_after,
         lane_off_after=config.lane_off_after,
+        lane_off_after_break=config.lane_off_after_break,
         clock_drift=config.max_clock_drift,
     )
 

@@ -299,6 +299,7 @@ class Machine:
                 rounds_max=options.rounds_max,
                 suspect_after=options.suspect_after,
                 lane_off_after=options.lane_off_after,
+                lane_off_after_break=options.lane_off_after_break,
                 clock_drift=options.drift,
                 owes_leases=self._owes_leases,
             ),

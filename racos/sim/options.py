@@ -119,6 +119,7 @@ class Options:
     drift: float = 0.0  # of clocks, for which read leases allow; 0: there are none
     runaway: float = 1.0  # times that drift is how far clocks really run off: above 1, reads err
     lane_off_after: float = 5.0  # longer than most runs: no lane is switched off
+    lane_off_after_break: float = 5.0  # of its connection; likewise
     earlier: int = 0  # so many nodes say that their version knows no lost vetoes
     scrub_pause: float = 600.0  # from one scrub to the next: longer than any run, so there is one
     scrub_rate: int = 8 << 20  # bytes per second
@@ -223,6 +224,8 @@ def draw(seed: int) -> Options:
     if lanes.random() < 0.5:
         options = replace(options, lane_off_after=lanes.choice((0.1, 0.3, 1.0)))
         options = replace(options, earlier=lanes.choice((0, 0, 0, 1, nodes)))
+    elif lanes.random() < 0.5:
+        options = replace(options, lane_off_after_break=options.suspect_after)  # as servers do
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
     return _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
 

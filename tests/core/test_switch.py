@@ -18,13 +18,14 @@ class View:
 
     def __init__(self, me: int, quorum: Quorum = Q5, off: int = 0) -> None:
         self.configs = Configs(quorum.faults, 16, (Config(4, 0, off),))
-        self.switch = Switch(me, quorum, self.configs, 1.0, 16)
+        self.switch = Switch(me, quorum, self.configs, 1.0, 16, after_break=0.3)
+        self.round = 100
         self.now = 0.0
 
     def wish_within(self, seconds: float, suspected: int = 0) -> tuple[float, Change] | None:
         """The first wish, and after how long."""
         for step in range(round(seconds / TICK) + 1):
-            self.switch.tick(self.now, suspected)
+            self.switch.tick(self.now, suspected, self.round)
             wish = self.switch.take_wish()
             self.now += TICK
             if wish is not None:
@@ -33,6 +34,10 @@ class View:
 
     def apply(self, owner: int, change: Change) -> None:
         self.switch.applied(owner, change, self.configs.apply(change, 0), self.now)
+
+    def lose(self, peer: int, rounds_since: int) -> None:
+        self.switch.disconnected(peer, self.round, self.now)
+        self.round += rounds_since
 
     def hear_back(self, peer: int, round_: int = 10, own_round: int = 10) -> None:
         self.switch.heard(peer, Beat(round_, round_ * 5, 0, 4, back=True), own_round, self.now)
@@ -72,6 +77,27 @@ def test_suspicion_that_breaks_off_begins_anew() -> None:
     assert view.wish_within(0.9, 0b100) is None
     assert view.wish_within(TICK) is None
     assert view.wish_within(0.9, 0b100) is None
+
+
+@pytest.mark.parametrize(("me", "rounds", "seconds"), [(0, 4, 0.3), (1, 4, 0.8), (0, 3, 1.0)])
+def test_a_broken_connection_hastens_it_if_rounds_pass(me, rounds, seconds) -> None:
+    view = View(me)
+    view.lose(2, rounds)
+    assert view.wish_within(5, 0b100) == (pytest.approx(seconds, abs=2 * TICK), Change(2, False, 4))
+
+
+def test_but_not_while_its_member_is_heard() -> None:
+    view = View(0)
+    view.lose(2, 50)
+    assert view.wish_within(0.9, 0b1000) is None
+    assert view.wish_within(0.2, 0b100) is None
+
+
+def test_nor_for_a_lane_that_has_just_come_on() -> None:
+    view = View(0, off=0b100)
+    view.apply(1, Change(2, True, 4))
+    view.lose(2, 50)
+    assert view.wish_within(10, 0b100)[0] == pytest.approx(AGAIN_TIMES * 1.0, abs=2 * TICK)
 
 
 def test_there_is_one_wish_until_it_was_applied() -> None:

@@ -104,6 +104,7 @@ class Cluster:
         delay: float = 0.0,
         part_bytes: int = CHUNK_BYTES,
         drift: float = 0.0,
+        lane_off_after_break: float = 5.0,
     ) -> None:
         """`vows`: a node that starts on an empty disk asks whether it has lost something. `delay`:
         seconds that a frame takes. `drift`: of clocks, for which read leases allow."""
@@ -113,6 +114,7 @@ class Cluster:
         self._later: deque[tuple[float, Frame]] = deque()  # by arrival
         self.vows = vows
         self.lane_off_after = lane_off_after
+        self.lane_off_after_break = lane_off_after_break
         self.quorum = Quorum(total, faults, data)
         self.codec = Codec(data, total)
         limits = Limits(request_seconds=2.0)
@@ -216,6 +218,7 @@ class Cluster:
             b"test",
             self.lives,
             lane_off_after=self.lane_off_after,
+            lane_off_after_break=self.lane_off_after_break,
             clock_drift=self.drift,
             owes_leases=mark_leases(self.disks[lane], grants=self.drift > 0),
         )

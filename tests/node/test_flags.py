@@ -133,6 +133,12 @@ class TestSyntax:
     def test_durations(self, text: str, seconds: float) -> None:
         assert read(f"--suspect-after={text}").suspect_after == pytest.approx(seconds)
 
+    def test_a_time_that_is_named_for_lanes_holds_for_broken_connections_too(self) -> None:
+        assert read("").lane_off_after_break == 0.25
+        assert read("--suspect-after=1s").lane_off_after_break == 1
+        assert read("--lane-off-after=5s").lane_off_after_break >= 5
+        assert read("", ETCD_LANE_OFF_AFTER="1h").lane_off_after_break >= 3600
+
     @pytest.mark.parametrize("flag", ["-h", "-help", "--help"])
     def test_help(self, flag: str) -> None:
         with pytest.raises(Asked) as caught:

@@ -171,6 +171,50 @@ def test_writes_need_no_vote_once_the_lanes_of_the_dead_are_off(dead, total, val
     assert 0 < before == votes(cluster)
 
 
+def hasty(total: int = 3) -> Cluster:
+    """With the times of a server, and some rounds behind it."""
+    cluster = Cluster(total, total // 2, total - total // 2, lane_off_after_break=0.25)
+    cluster.run(0.2)
+    pass_rounds(cluster, 0, W // 2)
+    return cluster
+
+
+@pytest.mark.parametrize("total", [3, 5])
+def test_a_busy_cluster_soon_does_without_a_member_that_has_crashed(total) -> None:
+    cluster = hasty(total)
+    cluster.crash(0)
+    pass_rounds(cluster, 1, W // 4 + 1)
+    cluster.run(0.3)
+    pass_rounds(cluster, 1, W + 2)
+    cluster.run(0.1)
+    before = votes(cluster)
+    pass_rounds(cluster, 1, 5)
+    assert 0 < before == votes(cluster)
+
+
+def test_a_restart_in_a_quiet_cluster_changes_no_lane() -> None:
+    cluster = hasty()
+    cluster.crash(2)
+    pass_rounds(cluster, 0, 5)
+    cluster.run(3.0)
+    cluster.start(2)
+    cluster.do(2, Put(b"k", b"v"))
+    assert cluster.reports == []
+
+
+def test_a_member_that_has_connected_again_may_be_silent_as_long_as_any() -> None:
+    cluster = hasty()
+    cluster.crash(2)
+    cluster.start(2)
+    cluster.do(2, Put(b"k", b"v"))
+    cluster.pause(2)
+    pass_rounds(cluster, 0, W // 3)
+    cluster.run(0.5)
+    assert off(cluster, 0) == 0
+    cluster.run(4.0)
+    assert off(cluster, 0) == 0b100
+
+
 def last_write(cluster: Cluster, value: bytes) -> int:
     """The revision of a write that only its owner knows as decided when it dies."""
     pass_rounds(cluster, 0, W + 2)

@@ -117,6 +117,23 @@ async def test_a_dead_lane_goes_off_and_costs_nothing_and_comes_back(
     assert_time(meter.longest, PATIENCE, "longest wait for rounds, s")
 
 
+async def test_each_lane_goes_off_and_on_while_a_busy_cluster_is_restarted_in_turn() -> None:
+    waits = []
+    with LocalCluster(3) as cluster:
+        async with Load(endpoints(cluster), mix=Mix(0.1, 0, 0, sizes=(32, 20_000))) as load:
+            await load.more_puts(10, cluster.names, PATIENCE)
+            for name in cluster.names:
+                await kill(cluster, [name])
+                killed = time.monotonic()
+                await until(lambda gone=name: cluster.lanes_off() == {gone}, "its lane is off")
+                waits.append(time.monotonic() - killed)
+                await restart(cluster, [name])
+            await load.more_puts(10, cluster.names, PATIENCE)
+        await assert_sound(cluster, load.operations)
+        assert_healthy(cluster)
+    assert_time(min(waits), 2.0, "wait until a lane is off, s")
+
+
 async def test_a_member_without_a_veto_steps_in_for_one_that_dies_amid_its_writes(
     impatient: LocalCluster,
 ) -> None:

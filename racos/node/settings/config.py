@@ -11,6 +11,7 @@ import ipaddress
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
+from math import inf
 from pathlib import Path
 from typing import TypeAlias
 from urllib.parse import urlsplit
@@ -113,6 +114,7 @@ class NodeConfig:
     kept: Identity | None = None  # by the data directory; initial_cluster is in its order then
     others: tuple[str, ...] = ()  # peer URLs that --initial-cluster gives for them, right or not
     warnings: tuple[str, ...] = ()  # one line each, for the operator
+    lane_off_after_break: float = 0.25  # seconds without its connection, while others write
 
     @property
     def n(self) -> int:
@@ -198,10 +200,7 @@ def _warnings(given: Given) -> tuple[str, ...]:
 
 
 def _configure(given: Given) -> NodeConfig:
-    if "listen-client-urls" in given and "advertise-client-urls" not in given:
-        raise ConfigError(
-            "--advertise-client-urls is required when --listen-client-urls is set explicitly"
-        )
+    _check_advertised(given)
     data_dir = _data_dir(given)
     kept, (name, advertised, members, warnings) = _origin(given, data_dir)
     warnings += _warnings(given)
@@ -237,6 +236,8 @@ def _configure(given: Given) -> NodeConfig:
         log_rotation=rotation_of(given, log_outputs),
         suspect_after=given.seconds("suspect-after"),
         lane_off_after=given.seconds("lane-off-after"),
+        # Who names a time may want a member to keep its veto over a restart.
+        lane_off_after_break=inf if "lane-off-after" in given else given.seconds("suspect-after"),
         max_clock_drift=given.seconds("max-clock-drift"),
         data_fragments=given.number("data-fragments") or _made_with(kept),
         inline_limit=given.number("inline-limit"),
@@ -257,6 +258,13 @@ def _configure(given: Given) -> NodeConfig:
         others=_others(given, name),
         warnings=given.warnings + warnings,
     )
+
+
+def _check_advertised(given: Given) -> None:
+    if "listen-client-urls" in given and "advertise-client-urls" not in given:
+        raise ConfigError(
+            "--advertise-client-urls is required when --listen-client-urls is set explicitly"
+        )
 
 
 def address(url: str) -> tuple[str, int]:

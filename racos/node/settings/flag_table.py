@@ -84,7 +84,12 @@ _MEMBER = (
     _used("log-rotation-config-json", Kind.TEXT, "{}", "maxsize (MiB), maxage (days), .."),
     _used("logger", Kind.TEXT, "zap", "as in etcd, which has no other one"),
     _used("suspect-after", Kind.DURATION, "250ms", "silence that makes a member suspect"),
-    _used("lane-off-after", Kind.DURATION, "5s", "how long suspect until its lane is switched off"),
+    _used(
+        "lane-off-after",
+        Kind.DURATION,
+        "5s",
+        "how long suspect until its lane is off; unless set, less if disconnected",
+    ),
     _used(
         "max-clock-drift",
         Kind.DURATION,
