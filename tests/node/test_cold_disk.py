@@ -18,6 +18,7 @@ from racos.storage.ahead import Ahead, NotYet
 from racos.storage.memdisk import MemDisk, MemFile
 from tests.node.cluster import Cluster
 from tests.node.test_rot import rot
+from tests.node.test_values import Mail
 
 KEYS = 30
 SIZE = 600
@@ -148,6 +149,25 @@ def test_what_dies_or_moves_during_a_read_is_not_dropped(
             cluster.run(0.02)
     assert not dropped
     assert not [line for line in cluster.reports if "damaged" in line]
+
+
+def test_nobody_is_asked_for_what_the_own_disk_is_reading(reader: SlowReader) -> None:
+    cluster = Cluster(5, 2, 3)
+    for lane in (0, 4):
+        cluster.crash(lane)
+    cluster.options = cluster.options._replace(reader=reader)
+    driver = cluster.start(0)
+    cluster.run(0.5)
+    for number in range(10):  # each with fragments 0 and 1 here
+        cluster.do(number % 2, Put(b"k%d" % number, bytes([number]) * SIZE))
+    driver.values.cache = ValueCache(0)
+    mail, read = Mail(cluster, 0), []
+    for kv in driver.store.range(Range(b"k", b"l")).kvs:
+        driver.values.load(kv.value, read.append, absent=1 << 4)
+    cluster.run(0.01)
+    reader.work()
+    assert read == [bytes([number]) * SIZE for number in range(10)]
+    assert [count for _, count in mail.sent] == [1] * 10
 
 
 def test_a_slow_disk_holds_up_only_those_who_want_its_values(reader: SlowReader) -> None:

@@ -87,6 +87,7 @@ class _Fetch:
         "coming",
         "have",
         "number",
+        "partly",
         "sources",
         "value",
         "waiters",
@@ -100,6 +101,7 @@ class _Fetch:
         self.coming = 0  # bit set of own fragments that the disk is asked for
         self.asked = 0  # bit set of peers
         self.answering = 0  # those of them that have not answered yet
+        self.partly = 0  # those of them that may have more than they were asked for
         self.absent = 0  # bit set of peers not worth asking first
         self.begun = self.asked_at = self.all_asked_at = now
         self.background = True  # until somebody waits for it
@@ -307,8 +309,8 @@ class Values:
     def _ask_more(self, fetch: _Fetch) -> None:
         """Others, if those who have not answered yet are too few."""
         short = self._needed(fetch) - fetch.answering.bit_count()
-        if short > 0 and self._unasked(fetch):
-            self._ask(fetch, self._choose(fetch, short))
+        if short > 0:
+            self._ask_some(fetch, short)
 
     def _take(self, fetch: _Fetch, fragments: Mapping[int, Buffer], source: int) -> None:
         """They are verified with the value that they make: if that is right, so are they."""
@@ -401,6 +403,10 @@ class Values:
     def _unasked(self, fetch: _Fetch) -> int:
         return self._others(fetch) & ~fetch.asked
 
+    def _untapped(self, fetch: _Fetch) -> int:
+        """Bit set of the peers that are worth a question for whatever they have."""
+        return self._unasked(fetch) | fetch.partly & ~fetch.answering
+
     def _ask_first(self, fetch: _Fetch) -> None:
         """Ask just as many as are needed: the writer, or others."""
         needed = self._needed(fetch)
@@ -412,28 +418,28 @@ class Values:
         if needed and answers and self.position(fetch.value) > self._evicted[writer]:
             self._ask_writer(fetch, needed)
             return
-        self._ask(fetch, self._choose(fetch, needed))
+        self._ask_some(fetch, needed)
 
-    def _choose(self, fetch: _Fetch, count: int) -> int:
-        """So many peers that were not asked yet, a different one first for each slot; all of them
-        if these are too few."""
-        unasked = self._unasked(fetch)
-        start = fetch.value.round
-        order = [(start + step) % self._quorum.total for step in range(self._quorum.total)]
-        chosen = 0
-        for peer in order:
-            usable = unasked & ~fetch.absent & ~chosen & 1 << peer
-            if usable and peer not in fetch.have and chosen.bit_count() < count:
-                chosen |= 1 << peer
-        return chosen if chosen.bit_count() == count else unasked
+    def _ask_some(self, fetch: _Fetch, count: int) -> None:
+        """So many new peers, a different one first for each slot, each for its own fragment: of a
+        wide batch all have more. If these are too few, everyone for whatever it has."""
+        usable = self._unasked(fetch) & ~fetch.absent & self._missing(fetch) & ~fetch.coming
+        if usable.bit_count() >= count:
+            start, total = fetch.value.round, self._quorum.total
+            for peer in sorted(bits(usable), key=lambda peer: (peer - start) % total)[:count]:
+                self._ask(fetch, 1 << peer, 1 << peer)
+        elif peers := self._untapped(fetch):
+            self._ask(fetch, peers)
 
     def _ask_writer(self, fetch: _Fetch, needed: int) -> None:
         """It is likely to have the whole value in memory still. Ask for so many data fragments, and
         for the one that it holds in any case."""
         writer = fetch.value.lane
-        missing = self._missing(fetch) & ~fetch.coming & (1 << self._quorum.data) - 1
-        data = sorted(bits(missing), key=writer.__ne__)  # its own one first
-        want = sum(1 << index for index in data[:needed]) | 1 << writer
+        lacking = self._missing(fetch) & ~fetch.coming
+        missing = lacking & (1 << self._quorum.data) - 1
+        # Its own one first, and last those behind it, which it holds as well of a wide batch.
+        data = sorted(bits(missing), key=lambda index: (writer - index) % self._quorum.total)
+        want = sum(1 << index for index in data[:needed]) | lacking & 1 << writer
         self._ask(fetch, 1 << writer, want, fetch.value.digest)
 
     def _needed(self, fetch: _Fetch) -> int:
@@ -449,6 +455,7 @@ class Values:
         """For the fragments `want`, or any that is missing."""
         fetch.asked |= peers
         fetch.answering |= peers
+        fetch.partly = fetch.partly | peers if want else fetch.partly & ~peers
         fetch.asked_at = self.now
         value = fetch.value
         position = self.position(value)
@@ -479,8 +486,12 @@ class Values:
                 self._end(fetch, RequestTimedOut())
             elif now - fetch.asked_at >= self.timing.again + way and not is_coming:
                 self._ask_again(fetch)
-            elif now - fetch.begun >= self.timing.hedge + way and self._unasked(fetch):
-                self._ask(fetch, self._unasked(fetch))
+            elif now - fetch.begun >= self.timing.hedge + way:
+                self._hedge(fetch)
+
+    def _hedge(self, fetch: _Fetch) -> None:
+        if peers := self._unasked(fetch) if fetch.background else self._untapped(fetch):
+            self._ask(fetch, peers)
 
     def _is_late(self, begun: float, answering: int, background: bool) -> bool:
         """Whether the answers of these peers are not to be expected any more."""
@@ -514,7 +525,7 @@ class Values:
     def _give_up(self, fetch: _Fetch) -> None:
         waiters = fetch.waiters
         while waiters and self.now >= waiters[0].until:
-            is_known = not (fetch.answering or fetch.coming or self._unasked(fetch))
+            is_known = not (fetch.answering or fetch.coming or self._untapped(fetch))
             found, needed = len(fetch.have), self._codes.of(fetch.value.round).data
             error = TooFewFragments(found, needed) if is_known else RequestTimedOut()
             waiters.popleft().done(error)
