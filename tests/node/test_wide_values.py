@@ -11,6 +11,7 @@ from racos.mvcc.command import Put, Range
 from racos.node.fragments.healer import Healing
 from racos.node.fragments.values import Timing, ValueCache
 from tests.node.cluster import Cluster
+from tests.node.test_rot import rot
 
 SIZE = 240_000
 
@@ -75,6 +76,16 @@ def test_one_holder_soon_gives_all_if_the_other_fails(fault, seconds, victim, ke
     begun = cluster.now
     assert cluster.value(0, key) == values[key]
     assert cluster.now - begun <= seconds
+
+
+@pytest.mark.parametrize(("key", "holder"), [(b"1", 1), (b"1", 2), (b"2", 2)])
+def test_a_rotten_fragment_is_named_and_a_surplus_one_takes_its_place(key, holder):
+    cluster, values = unhealed()
+    assert rot(cluster, holder, bytes(cluster.codec.encode(values[key])[holder])) == 1
+    begun = cluster.now
+    assert cluster.value(0, key) == values[key]
+    assert cluster.now - begun < Timing().hedge
+    assert any(f"fragment={holder} from_lane={holder}" in line for line in cluster.reports)
 
 
 def test_a_slow_holder_is_waited_for_where_no_client_waits():
