@@ -60,9 +60,7 @@ class DirectEncoder:
         full = len(value) // size
         view, begin = memoryview(value), _address(value)
         # Parts that end in padding, or are nothing else, do not lie in the value.
-        padded = [
-            value[at * size : (at + 1) * size].ljust(size, b"\0") for at in range(full, self._data)
-        ]
+        padded = [_padded(view[at * size :], size) for at in range(full, self._data)]
         addresses = [begin + at * size for at in range(full)] + [_address(part) for part in padded]
         parts = [view[at * size : (at + 1) * size] for at in range(full)]
         return [*parts, *padded, *self._multiply(self._tables, self._parity, addresses, size)]
@@ -150,6 +148,10 @@ def _loaded() -> ctypes.PyDLL:
         except OSError:
             continue
     raise OSError(f"none of {', '.join(_NAMES)} can be loaded")
+
+
+def _padded(end: memoryview, size: int) -> bytes:
+    return b"".join((end, bytes(size - len(end))))
 
 
 def _contiguous(data: Buffer) -> Buffer:

@@ -9,12 +9,13 @@ import tracemalloc
 from collections.abc import Sequence
 
 import pytest
+from blake3 import blake3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from racos.erasure.codec import FRAGMENTS_MAX, BadFragment, Buffer, Codec, digest, fragment_digest
 from racos.erasure.isal import DirectEncoder
-from racos.erasure.verify import check_fragment, check_value
+from racos.erasure.verify import check_fragment, check_value, digests_of
 
 SHAPES = [(k, n) for n in range(1, FRAGMENTS_MAX + 1) for k in range(1, n + 1)]
 CODECS = {shape: Codec(*shape) for shape in SHAPES}
@@ -75,6 +76,38 @@ def test_any_value_decodes_from_any_fragments(
     indexes = data.draw(st.permutations(range(shape[1])))
     count = data.draw(st.integers(shape[0], shape[1]))
     assert codec.decode(pick(fragments, tuple(indexes[:count])), len(value)) == value
+
+
+@pytest.mark.parametrize(("data", "total"), SHAPES)
+def test_digests_made_together_are_those_that_readers_check(data, total):
+    border = 16 * KIB * data
+    for length in (0, 1, 2, data, 4 * KIB, border - data, border - 1, border + 1, 200_003):
+        value = value_of(length)
+        fragments = CODECS[data, total].encode(value)
+        each = tuple(map(fragment_digest, fragments))
+        assert digests_of(value, fragments) == (digest(value), each), length
+
+
+@pytest.mark.parametrize(
+    ("shape", "hashed_kib"), [((1, 1), 60), ((1, 3), 60), ((2, 3), 120), ((3, 5), 140)]
+)
+def test_what_a_fragment_and_its_value_begin_with_is_hashed_once(shape, hashed_kib, monkeypatch):
+    sizes = []
+
+    class Counting:
+        def __init__(self, data):
+            self.real = blake3()
+            self.digest = self.real.digest
+            self.update(data)
+
+        def update(self, data):
+            sizes.append(len(data))
+            self.real.update(data)
+
+    monkeypatch.setattr("racos.erasure.verify.blake3", Counting)
+    value = value_of(60 * KIB)
+    digests_of(value, CODECS[shape].encode(value))
+    assert sum(sizes) == hashed_kib * KIB
 
 
 def test_fragments_and_digests_never_change_between_versions() -> None:

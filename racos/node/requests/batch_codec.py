@@ -17,7 +17,7 @@ from racos.core.config import Change
 from racos.core.generations import Regroup
 from racos.core.messages import Buffer, Payload
 from racos.erasure.codec import Codec
-from racos.erasure.verify import FRAGMENT_DIGEST_BYTES, digest, fragment_digest
+from racos.erasure.verify import FRAGMENT_DIGEST_BYTES, digests_of
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.command import (
     Alarm,
@@ -254,8 +254,7 @@ class BatchEncoder:
         parts = self._codec.encode(value)
         for number, part in enumerate(parts):
             fragments.setdefault(number, []).append(part)
-        digests = tuple(map(fragment_digest, parts))
-        return _new(CodedValue, (len(value), digest(value), digests, 0, 0, index))
+        return _new(CodedValue, (len(value), *digests_of(value, parts), 0, 0, index))
 
     def _add_txn(
         self,
