@@ -97,6 +97,7 @@ class Driver:
     _flushing_since = 0.0
     _lazy_since: float | None = None  # when the log got what is not synced; -1: it is urgent
     _promised_since: float | None = None  # when it got a promise
+    _has_more_to_propose = False  # this turn has left it to the next one
     _greeted_at = -inf
     _is_busy = False  # something came since the last tick
     is_removed = False  # this member has left the cluster: it says nothing any more
@@ -279,6 +280,7 @@ class Driver:
             self.leases.turn()
         if now >= self._outbound.due:
             self._outbound.hurry()
+        self._has_more_to_propose = False
         self._work(now)
         synced = self._lazy_since is not None and self._flush(now)
         if synced:
@@ -292,7 +294,8 @@ class Driver:
             self.wake_at = now
         if self.succession.end:
             self.succession.turn()
-        return self.applier.is_under_way or (synced and self._promised_since is not None)
+        has_more_to_sync = synced and self._promised_since is not None
+        return self.applier.is_under_way or has_more_to_sync or self._has_more_to_propose
 
     def _end_generation(self, now: float) -> bool:
         """The state is of the next one already: nothing of it is shown here."""
@@ -363,6 +366,10 @@ class Driver:
             for digest, data in self._encoder.coded(proposal.prepared):
                 self.values.cache.put(digest, data)  # for readers here, and `Values.serve`
             self._in_flight[position] = proposal._replace(since=now, ahead=ahead)
+            if proposal.size >= limits.patience.bytes_min:
+                # Peers and disks get it first, and work on it while the next one is coded.
+                self._has_more_to_propose = self.batcher.has_work
+                return
 
     def _due(self, now: float) -> float:
         """When to propose what waits."""

@@ -10,7 +10,7 @@ import pytest
 from racos.core.engine import LANES, QUEUE
 from racos.mvcc.command import Put, Result
 from racos.node.ports import WAKE_SECONDS_MIN
-from racos.node.requests.pacing import ALONE, Pacing, Patience
+from racos.node.requests.pacing import ALONE, IN_FLIGHT, Pacing, Patience
 from tests.node.cluster import Cluster, Outcome
 
 LATENCY = 0.004
@@ -252,6 +252,42 @@ def test_much_is_worth_a_sync_of_its_own(size: int, waits: bool) -> None:
     outcome = cluster.submit(1, Put(b"k", bytes(size)))
     cluster.run(0.02)
     assert outcome.done() != waits
+
+
+def test_two_thirds_of_100_puts_of_4_kib_are_not_worth_a_sync_of_their_own():
+    cluster = Cluster(3, 1, 2)
+    practised(cluster, 0.2)
+    cluster.do(2, Put(b"k", b"v"))
+    log = cluster.driver(0).log
+    before = log.statistics().synced_batches
+    for _ in range(67):  # those of two lanes, while the third is still to come
+        cluster.submit(1, Put(b"k", bytes(4096)))
+    cluster.run(0.01)
+    assert log.queued_bytes > 67 * 2048
+    assert log.statistics().synced_batches == before
+
+
+def test_a_large_batch_is_sent_and_written_before_the_next_is_coded():
+    cluster = Cluster(3, 1, 2)
+    cluster.run()
+    driver, value = cluster.driver(0), bytes(1 << 20)
+    outcomes = [cluster.submit(0, Put(b"k%d" % number, value)) for number in range(5)]
+    for proposed, goes_on in [(2, True), (4, True), (5, False)]:
+        assert driver.turn() == goes_on
+        sent = [len(blob) for _, to, _, blobs in cluster.flight if to == 1 for blob in blobs]
+        assert sent.count(len(value) // 2) == proposed
+        assert driver.flushing
+    cluster.run(0.02)
+    assert [outcome.get().revision for outcome in outcomes] == [2, 3, 4, 5, 6]
+
+
+def test_a_lane_that_is_full_of_large_batches_asks_for_no_more_turns():
+    cluster = Cluster(3, 1, 2)
+    cluster.run()
+    for _ in range(2 * IN_FLIGHT + 1):
+        cluster.submit(0, Put(b"k", bytes(1 << 20)))
+    turns = [cluster.driver(0).turn() for _ in range(IN_FLIGHT + 1)]
+    assert turns == [True] * IN_FLIGHT + [False]
 
 
 @pytest.mark.parametrize(("rounds_alone", "waits"), [(0, True), (1, True), (2, False)])

@@ -44,9 +44,9 @@ class Patience(NamedTuple):
     seconds_max: float = 0.01  # likewise
     commands_min: float = 1.2  # in a batch, on average; with fewer one client is alone: at once
     round_share: float = 2.0  # for the end of the round under way
-    bytes_min: int = 512 << 10  # as much is worth a round of its own
+    bytes_min: int = 512 << 10  # as much is worth a round, and a turn, of its own
     sync_share: float = 0.25  # for the batches that a round's sync is for
-    sync_bytes_min: int = 128 << 10  # as much is worth a sync of its own
+    sync_bytes_min: int = 256 << 10  # as much is worth a sync of its own
     share_back: float = 0.15  # in the place of `share`, once the clients of the own lane are back
     timer_seconds: float = 0.001  # no wait is shorter (`racos.node.ports.WAKE_SECONDS_MIN`)
 
