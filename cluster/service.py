@@ -160,7 +160,11 @@ def _anchored(name: str, text: str) -> str:
 
 def _kept(settings: Path) -> dict[str, str]:
     """The flags in a file of settings, which people edit."""
-    found = _ASSIGNMENT.findall(settings.read_text(errors="surrogateescape"))
+    text = settings.read_text("utf-8", "surrogateescape")
+    # Not decoded for it: systemd reads the file itself, and would not find what was found here.
+    if "\0" in text or text.startswith("\ufeffETCD_"):
+        raise ClusterError(f"{settings}: save it as UTF-8 without a byte order mark, for systemd")
+    found = _ASSIGNMENT.findall(text)
     return {
         name.lower().replace("_", "-"): re.sub(r"\\(.)", r"\1", double) or single or plain
         for name, double, single, plain in found
