@@ -122,7 +122,7 @@ class Driver:
         if hello is not None and world.vow is not None:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
         self.member_id = options.member_id
-        self._flusher = world.flusher
+        self._flusher, self._sync_seconds = world.flusher, world.sync_seconds
         self._stragglers = Stragglers(settings, world)
         self.stall = Stall(world.report, options.limits.request_seconds)
         self._clock = world.clock
@@ -897,7 +897,8 @@ class Driver:
         self.values.trip = max(sorted(ways.values())[:needed], default=0.0)
         # The window has room for two batches of a far member only (`racos.node.stragglers`).
         awaited = 0 if peers.ahead else live & ~(peers.far | peers.slower)
-        self.batcher.pacing.trip = max([ways[lane] for lane in bits(awaited)], default=0.0)
+        trip = max([ways[lane] for lane in bits(awaited)], default=0.0)
+        self.batcher.pacing.note_times(trip, self._sync_seconds())
 
     def _tell_of_space(self, said: wire.Hello) -> None:
         """What the others have to know for a defragmentation."""

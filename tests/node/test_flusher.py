@@ -100,6 +100,19 @@ async def test_none_is_tried_in_place_while_those_of_the_thread_are_slow(monkeyp
     owner.flusher.close()
 
 
+async def test_the_loop_does_not_wait_for_a_disk_that_always_takes_2_ms(monkeypatch):
+    monkeypatch.setattr(module, "IN_PLACE_SECONDS_MAX", 9.0)
+    monkeypatch.setattr(module, "STILL_SLOW_SECONDS", 9.0)
+    owner, in_place = Owner(), []
+    for seconds in [0.002] * (module.RECENT + 2) + [0.0] * 4:
+        in_place.append(owner.start(Work(seconds=seconds)))
+        if not in_place[-1]:
+            await owner.end()
+    assert in_place[:-4] == [True] * module.RECENT + [False, False]
+    assert in_place[-1], "the disk is quick again"
+    owner.flusher.close()
+
+
 async def test_a_disk_is_slow_once_many_small_syncs_in_a_row_are() -> None:
     owner = Owner()
 

@@ -57,6 +57,44 @@ def test_it_waits_longer_for_clients_that_read_before_they_write_again(
     assert due(pacing, 1.001) == pytest.approx(1.001 + share * LATENCY, abs=1e-5)
 
 
+@pytest.mark.parametrize(
+    ("trip", "sync", "reads_per_write", "back", "share"),
+    [
+        (0.0, 0.002, 1, 20, 0.15),
+        (0.0, 0.002, 1, 19, 0.8),
+        (0.0, 0.002, 9, 20, 0.8),
+        (0.0, 0.001, 1, 20, 0.8),
+        (0.001, 0.002, 1, 20, 0.8),
+    ],
+)
+def test_a_read_is_short_beside_a_slow_sync(trip, sync, reads_per_write, back, share):
+    pacing = lane()
+    pacing.note_times(trip, sync)
+    for _ in range(100):
+        pacing.proposed(9, 20, 1.0)
+        pacing.read(20 * reads_per_write)
+    pacing.expect(20, 0)
+    assert pacing.due(1.0, 10, 1000, back) == pytest.approx(1.0 + share * LATENCY, abs=1e-5)
+
+
+@pytest.mark.parametrize(
+    ("sync", "rounds", "wait"),
+    [
+        (0.004, [(1, 2), (1, 2), (1,)], 0.001),
+        (0.001, [(1, 2), (1, 2), (1,)], 0.0),
+        (0.004, [(1,), (1, 2), (1,)], 0.0),
+        (0.004, [(2,), (2,), (1,)], 0.0),
+    ],
+)
+def test_a_member_without_clients_waits_only_for_lanes_in_step(sync, rounds, wait):
+    pacing = Pacing(Patience())
+    pacing.note_times(0.0, sync)
+    for round_, lanes in enumerate(rounds):
+        for each in lanes:
+            pacing.heard(each, round_, 1.0)
+    assert pacing.sync_due(1.0, 1.0) == pytest.approx(1.0 + wait)
+
+
 def test_what_comes_while_a_round_is_under_way_waits_for_its_end() -> None:
     pacing = lane()
     pacing.heard(1, 10, 1.001)  # nothing was waiting then: the lane is skipped

@@ -18,6 +18,7 @@ from queue import SimpleQueue
 
 from racos.histogram import Histogram
 from racos.node.pauses import PAUSE_SECONDS_MIN, Pauses
+from racos.node.requests.pacing import SLOW_SYNC_SECONDS
 from racos.storage.log import GroupCommit
 
 IN_PLACE_BYTES_MAX = 128 << 10
@@ -58,7 +59,9 @@ class LogFlusher:
     def start(self, commit: GroupCommit) -> bool:
         """Make a commit durable: at once (True), or later, and then call `done` with it."""
         is_slow = commit.size > IN_PLACE_BYTES_MAX or self._loop.time() < self._slow_until
-        if is_slow or self.has_other_work():
+        # Were the loop to wait for a slow disk, a put would wait for somebody's sync at each hop:
+        # in its client's socket, at the peers, and again before their answers are read.
+        if is_slow or min(self._recent) >= SLOW_SYNC_SECONDS or self.has_other_work():
             self._queue.put(commit)
             return False
         return self._run_in_place(commit)

@@ -18,6 +18,11 @@ before are likely to have one in this, and until theirs are here, or a short whi
 could be answered anyway. Many bytes are written at once, though: the disk can work on them while
 the others still code theirs.
 
+Where syncs are slow, as on disks behind a network, few clients are a case of their own. If they
+write again as soon as they are answered, even one in each lane is waited for: out of step, each put
+would wait for the rest of another's sync before its own. If they come at random, nobody is waited
+for, as nobody comes back. Any member syncs once for the lanes that keep in step.
+
 Between distant members a round is mostly time on the way, and nobody has work meanwhile. There
 rounds overlap: a lane spreads the batches that it may have in flight evenly over that time. A read
 waits for the newest round, though, so that pays only with more than two writes for each read.
@@ -27,11 +32,15 @@ Safety never depends on when a batch is proposed.
 
 from __future__ import annotations
 
+from math import inf
 from typing import Final, NamedTuple
 
 _SMOOTHING: Final = 0.1  # weight of the newest measurement
 _MOSTLY: Final = 4  # reads for each write
 _LATELY: Final = 16  # rounds
+_FEW: Final = 3.0  # commands in a batch, on average
+_PROMPT: Final = 0.7  # share of batches that began right after an answer; at random it is less
+SLOW_SYNC_SECONDS: Final = 0.0015  # from here on, a timer or a thread costs less than a sync
 IN_FLIGHT: Final = 4  # batches of a lane
 
 
@@ -56,13 +65,17 @@ ALONE = Patience(share=0.0, sync_share=0.0)
 
 class Pacing:
     __slots__ = (
+        "_answered_at",
         "_commands",
         "_expected",
         "_heard_round",
+        "_is_paced",
         "_lanes",
         "_lanes_before",
+        "_lanes_in_step",
         "_passed_round",
         "_patience",
+        "_prompt",
         "_proposed_at",
         "_read_round",
         "_reads",
@@ -70,6 +83,7 @@ class Pacing:
         "_round_since",
         "_seconds",
         "_since",
+        "_slow_sync",
         "proposed_commands",
         "trip",
     )
@@ -78,6 +92,10 @@ class Pacing:
         self._patience = patience
         self.proposed_commands = 0
         self.trip = 0.0  # of a round, the seconds that distance takes
+        self._slow_sync = 0.0  # its seconds, where a round is mostly that
+        self._is_paced = False  # whether the own lane waits for anybody
+        self._answered_at = -inf  # clients of the own lane
+        self._prompt = 0.0  # share of its batches that began right after that
         self._proposed_at = 0.0
         self._commands = 0.0  # in a batch
         self._expected = 0  # so many commands wait when all answered clients are back
@@ -91,6 +109,12 @@ class Pacing:
         self._round_since = 0.0  # when the first one came
         self._lanes = 0  # bit set of the other lanes that have one there
         self._lanes_before = 0  # likewise of the one before
+        self._lanes_in_step = 0  # those of these that had one before that, too
+
+    def note_times(self, trip: float, sync: float) -> None:
+        """What distance, and a sync here, take at least."""
+        self.trip = trip
+        self._slow_sync = sync if sync >= SLOW_SYNC_SECONDS and not trip else 0.0
 
     def heard(self, lane: int, round_: int, now: float) -> None:
         """A batch of another lane came."""
@@ -103,17 +127,24 @@ class Pacing:
         if round_ > self._round:
             self._round = round_
             self._round_since = now
+            self._lanes_in_step = self._lanes_before & self._lanes
             self._lanes_before, self._lanes = self._lanes, 0
 
     def began(self, now: float) -> None:
         """Work came while none was waiting."""
         self._since = now
         self._passed_round = max(self._passed_round, self._heard_round)
+        is_prompt = now - self._answered_at < self._patience.share * self._seconds
+        self._prompt += _SMOOTHING * (is_prompt - self._prompt)
 
     def proposed(self, round_: int, commands: int, now: float) -> None:
         self._note_round(round_, now)
         self.proposed_commands += commands
         self._commands += _SMOOTHING * (commands - self._commands)
+        if self._slow_sync:
+            self._is_paced = self._commands >= _FEW or self._prompt >= _PROMPT
+        else:
+            self._is_paced = self._commands >= self._patience.commands_min
         self._reads *= 1 - _SMOOTHING
         self._passed_round = round_
         self._proposed_at = now
@@ -142,6 +173,7 @@ class Pacing:
     def expect(self, answered: int, waiting: int) -> None:
         """So many clients of the own lane get their answers, while so many commands wait."""
         self._expected = max(self._expected, waiting) + answered
+        self._answered_at = self._since  # which `answered` has just set
 
     def answered(self, now: float) -> None:
         """Batches of any lanes were decided: clients are answered, here or elsewhere."""
@@ -152,7 +184,7 @@ class Pacing:
         `open_round` is the lowest that is not decided."""
         patience = self._patience
         is_much = size >= patience.bytes_min
-        if is_much or not patience.share or self._commands < patience.commands_min:
+        if is_much or not patience.share or not self._is_paced:
             return now
         if self.trip and self._overlaps():
             return self._proposed_at + self._seconds / IN_FLIGHT
@@ -169,7 +201,9 @@ class Pacing:
             return now
         mixed = min(self._reads / self._commands, 1.0)
         share = patience.share_back if are_back else patience.share
-        share += mixed * (patience.share_mixed - share)
+        # Beside a slow sync a read or two are short: if these clients are back, so are the others.
+        if not (self._slow_sync and are_back) or self.is_mostly_read:
+            share += mixed * (patience.share_mixed - share)
         return self._since + min(share * self._seconds, patience.seconds_max)
 
     def _overlaps(self) -> bool:
@@ -180,8 +214,13 @@ class Pacing:
         """When to sync promises of `size` bytes that wait since then; not later than `now`: at
         once."""
         patience, missing = self._patience, self._lanes_before & ~self._lanes
-        if not missing or size >= patience.sync_bytes_min or self._commands < patience.commands_min:
+        if not missing or size >= patience.sync_bytes_min:
             return now
+        if not self._is_paced:
+            in_step = self._lanes_in_step
+            if not (self._slow_sync and in_step & self._lanes and in_step & missing):
+                return now
+            return since + min(patience.sync_share * self._slow_sync, patience.seconds_max)
         if self.trip and self._overlaps():
             return now
         return since + min(patience.sync_share * self._seconds, patience.seconds_max)
