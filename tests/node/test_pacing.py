@@ -95,6 +95,16 @@ def test_a_member_without_clients_waits_only_for_lanes_in_step(sync, rounds, wai
     assert pacing.sync_due(1.0, 1.0) == pytest.approx(1.0 + wait)
 
 
+def test_a_lane_may_be_paced_before_it_has_proposed_any_command():
+    pacing = lane(commands=0)  # changes of the configuration
+    pacing.note_times(0.0, 0.002)
+    pacing.expect(0, 0)
+    for _ in range(20):
+        pacing.began(1.0)  # whose callers left at once
+    pacing.proposed(9, 0, 1.0)
+    assert 1.0 < due(pacing, 1.0) < 1.0 + LATENCY
+
+
 def test_what_comes_while_a_round_is_under_way_waits_for_its_end() -> None:
     pacing = lane()
     pacing.heard(1, 10, 1.001)  # nothing was waiting then: the lane is skipped

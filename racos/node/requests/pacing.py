@@ -199,7 +199,7 @@ class Pacing:
         are_all = are_back and commands >= round(self._commands)
         if is_alone and (are_all or self._seconds < patience.timer_seconds):
             return now
-        mixed = min(self._reads / self._commands, 1.0)
+        mixed = min(self._reads / max(self._commands, 1.0), 1.0)
         share = patience.share_back if are_back else patience.share
         # Beside a slow sync a read or two are short: if these clients are back, so are the others.
         if not (self._slow_sync and are_back) or self.is_mostly_read:
