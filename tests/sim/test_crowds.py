@@ -13,7 +13,7 @@ from racos.sim.world import World
 WORLD = changed(
     Options(1),
     "seconds=1,calls=600,think=0.002,faults=power+pause,clients=40,batch=2,deadline=0.04,"
-    "bursts=0.1,reads=0.1,sync=0.003,watchers=1",
+    "bursts=0.1,reads=0.1,sync=0.0028,watchers=1",  # from 3 ms on, lanes this small are not paced
 )
 
 

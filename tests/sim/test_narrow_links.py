@@ -114,7 +114,7 @@ def test_all_is_as_before_once_the_network_is_wide_again():
         load.run(1.5)
         load.narrow(inf)
         load.run(1.0)
-        return load.rate(0.5)
+        return load.rate(2.0)
 
     assert rate_after(RATE) > 0.8 * rate_after(inf)
 

@@ -39,6 +39,7 @@ _SMOOTHING: Final = 0.1  # weight of the newest measurement
 _MOSTLY: Final = 4  # reads for each write
 _LATELY: Final = 16  # rounds
 _FEW: Final = 3.0  # commands in a batch, on average
+_FEW_A_SECOND: Final = 300  # of a lane: in a long round even few clients make larger batches
 _PROMPT: Final = 0.7  # share of batches that began right after an answer; at random it is less
 SLOW_SYNC_SECONDS: Final = 0.0015  # from here on, a timer or a thread costs less than a sync
 IN_FLIGHT: Final = 4  # batches of a lane
@@ -134,7 +135,8 @@ class Pacing:
         """Work came while none was waiting."""
         self._since = now
         self._passed_round = max(self._passed_round, self._heard_round)
-        is_prompt = now - self._answered_at < self._patience.share * self._seconds
+        wait = min(self._patience.share * self._seconds, self._patience.seconds_max)
+        is_prompt = now - self._answered_at < wait
         self._prompt += _SMOOTHING * (is_prompt - self._prompt)
 
     def proposed(self, round_: int, commands: int, now: float) -> None:
@@ -142,7 +144,8 @@ class Pacing:
         self.proposed_commands += commands
         self._commands += _SMOOTHING * (commands - self._commands)
         if self._slow_sync:
-            self._is_paced = self._commands >= _FEW or self._prompt >= _PROMPT
+            are_many = self._commands >= max(_FEW, _FEW_A_SECOND * self._seconds)
+            self._is_paced = are_many or self._prompt >= _PROMPT
         else:
             self._is_paced = self._commands >= self._patience.commands_min
         self._reads *= 1 - _SMOOTHING
