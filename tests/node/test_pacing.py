@@ -95,6 +95,29 @@ def test_a_member_without_clients_waits_only_for_lanes_in_step(sync, rounds, wai
     assert pacing.sync_due(1.0, 1.0) == pytest.approx(1.0 + wait)
 
 
+@pytest.mark.parametrize(
+    ("seconds", "commands", "rest", "waits"),
+    [
+        (0.004, 1, 0.001, True),
+        (0.004, 2, 0.003, False),
+        (0.004, 4, 0.003, True),
+        (0.04, 4, 0.015, False),  # longer than anybody is waited for
+        (0.04, 4, 0.005, True),
+    ],
+)
+def test_on_slow_disks_many_are_waited_for_and_those_who_come_back(seconds, commands, rest, waits):
+    pacing = Pacing(Patience())
+    pacing.note_times(0.0, 0.002)
+    for number in range(100):
+        pacing.answered(number)
+        pacing.decided(seconds)
+        pacing.expect(commands, 0)
+        pacing.began(number + rest)
+        pacing.proposed(number, commands, number + rest)
+    pacing.began(100.0)
+    assert (due(pacing, 100.0, open_round=100) > 100.0) is waits
+
+
 def test_a_lane_may_be_paced_before_it_has_proposed_any_command():
     pacing = lane(commands=0)  # changes of the configuration
     pacing.note_times(0.0, 0.002)
