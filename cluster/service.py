@@ -162,7 +162,7 @@ def _kept(settings: Path) -> dict[str, str]:
     """The flags in a file of settings, which people edit."""
     text = settings.read_text("utf-8", "surrogateescape")
     # Not decoded for it: systemd reads the file itself, and would not find what was found here.
-    if "\0" in text or text.startswith("\ufeffETCD_"):
+    if "\0" in text or re.match("\ufeff[ \t]*ETCD_", text):
         raise ClusterError(f"{settings}: save it as UTF-8 without a byte order mark, for systemd")
     found = _ASSIGNMENT.findall(text)
     return {

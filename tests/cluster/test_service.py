@@ -122,9 +122,10 @@ def test_a_service_made_anew_may_write_where_its_settings_say(capsys, tmp_path) 
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
-def test_settings_that_systemd_would_not_read_are_named(capsys, tmp_path, encoding):
+@pytest.mark.parametrize("indent", ["", " \t"])
+def test_settings_that_systemd_would_not_read_are_named(capsys, tmp_path, encoding, indent):
     (tmp_path / SETTINGS).parent.mkdir(parents=True)
-    (tmp_path / SETTINGS).write_text("ETCD_DATA_DIR=/data\n", encoding)
+    (tmp_path / SETTINGS).write_text(f"{indent}ETCD_DATA_DIR=/data\n", encoding)
     assert "save it as UTF-8" in service(capsys, tmp_path, "install", "--user=me", code=1)
     assert not (tmp_path / UNIT).exists()
 
