@@ -106,7 +106,7 @@ def test_a_small_put_of_another_member_waits_for_little_of_a_long_queue(clients,
 
 
 def test_all_is_as_before_once_the_network_is_wide_again():
-    def rate_after(first):
+    def rates_after(first):
         load = Load(sync=0.02)
         load.narrow(first)
         for _ in range(8):
@@ -114,9 +114,11 @@ def test_all_is_as_before_once_the_network_is_wide_again():
         load.run(1.5)
         load.narrow(inf)
         load.run(1.0)
-        return load.rate(2.0)
+        return load.rate(0.5), load.rate(2.0)
 
-    assert rate_after(RATE) > 0.8 * rate_after(inf)
+    (soon, later), (usual_soon, usual_later) = rates_after(RATE), rates_after(inf)
+    assert soon > 0.7 * usual_soon  # a few rounds only
+    assert later > 0.8 * usual_later
 
 
 @pytest.mark.parametrize("slowness", [{"sync": 0.15}, {"delay": 0.1}])
