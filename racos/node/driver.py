@@ -880,7 +880,7 @@ class Driver:
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
                 self._tell_of_space(self._hello)
-                self._follow_distance(live)
+                self._follow_delays(live)
             if self._hello is not None and now - self._greeted_at >= GREET_SECONDS:
                 self._greet(self._hello)
 
@@ -890,7 +890,7 @@ class Driver:
         if self._hello is not None and self._hello.reads_from != reads.own:
             self._greet(self._hello._replace(reads_from=reads.own))
 
-    def _follow_distance(self, live: int) -> None:
+    def _follow_delays(self, live: int) -> None:
         """A value needs the nearest members; a batch all that are waited for."""
         peers, needed = self.replica.peers, self.quorum.data
         ways = {lane: peers.trips.way(lane) for lane in bits(live)}

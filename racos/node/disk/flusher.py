@@ -61,7 +61,7 @@ class LogFlusher:
         is_slow = commit.size > IN_PLACE_BYTES_MAX or self._loop.time() < self._slow_until
         # Were the loop to wait for a slow disk, a put would wait for somebody's sync at each hop:
         # in its client's socket, at the peers, and again before their answers are read.
-        if is_slow or min(self._recent) >= SLOW_SYNC_SECONDS or self.has_other_work():
+        if is_slow or self.least_seconds() >= SLOW_SYNC_SECONDS or self.has_other_work():
             self._queue.put(commit)
             return False
         return self._run_in_place(commit)
