@@ -11,7 +11,7 @@ import asyncio
 import os
 import random
 import shutil
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, closing, nullcontext
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -26,7 +26,7 @@ from .procfs import resident_bytes
 from .result import Comparison, Machine, Measurement
 from .runner import Spec
 from .scratch import data_dir
-from .systems import ETCD, RACOS, cluster_of, filesystem_of, trusting, version_of
+from .systems import ETCD, RACOS, cluster_of, explaining, filesystem_of, trusting, version_of
 from .users import logged_in
 
 _TOKENS: Final = 1 << 15
@@ -143,17 +143,25 @@ class Progress(Protocol):
         """The measurement is over, with so many operations per second."""
 
 
-def compare(plan: Plan, progress: Progress) -> Comparison:
-    """Carry a plan out. Raises BenchError with one clear line."""
+def compare(
+    plan: Plan, progress: Progress, cut_short: Callable[[Comparison], None] | None = None
+) -> Comparison:
+    """Carry a plan out. Raises BenchError with one clear line. If it fails or is interrupted,
+    `cut_short` gets what was measured until then, if anything was."""
     with data_dir(plan.data_dir) as directory:
         comparison = Comparison(Machine.here(filesystem_of(directory)), plan.to_json())
-        for session in plan.sessions():
-            try:
-                for measurement in _measurements(plan, session, directory, progress):
-                    comparison.measurements.append(measurement)
-                    progress.end(measurement.operations / measurement.seconds)
-            except (ClusterError, OSError, TimeoutError) as error:
-                raise BenchError(f"{session.system}: {error}") from error
+        try:
+            for session in plan.sessions():
+                try:
+                    for measurement in _measurements(plan, session, directory, progress):
+                        comparison.measurements.append(measurement)
+                        progress.end(measurement.operations / measurement.seconds)
+                except (ClusterError, OSError) as error:
+                    raise BenchError(f"{session.system}: {error}") from error
+        except BaseException:
+            if cut_short is not None and comparison.measurements:
+                cut_short(comparison)
+            raise
     return comparison
 
 
@@ -225,7 +233,8 @@ def _take_turns(
             if place or window or cluster is None:
                 _begin(plan, session, case, progress)
             turn = Turn(plan, session, case, cluster, filled.first_missing(case), empty, window)
-            with nullcontext() if cluster is None else trusting(cluster):
+            trust = nullcontext() if cluster is None else trusting(cluster)
+            with trust, explaining(session.system, cluster, case.full_text):
                 measurement = asyncio.run(_measure(turn, progress))
             yield measurement
             filled.measured(case)

@@ -48,6 +48,15 @@ def print_overview(comparison: Comparison, console: Console) -> None:
     print_footer(comparison, console)
 
 
+def print_cut_short(comparison: Comparison, console: Console) -> None:
+    """Print what a run has measured that did not come to its end."""
+    plan, done = comparison.workload, len(comparison.measurements)
+    planned = len(plan["cases"]) * len(plan["systems"]) * plan["repetitions"] * plan["windows"]
+    console.width = max(console.width, _WIDTH_MIN)
+    console.print(f"cut short after {done} of {planned} measurements:", highlight=False)
+    console.print(_table(comparison))
+
+
 def _table(comparison: Comparison) -> Table:
     table = Table(title=title_of(comparison), box=box.SIMPLE_HEAD, show_lines=True)
     table.add_column("workload")

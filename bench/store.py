@@ -32,7 +32,7 @@ from .probe import ask, back_up, member_status
 from .procfs import Meter, disk_bytes, resident_bytes
 from .recipes import LIMIT
 from .scratch import data_dir
-from .systems import ETCD, RACOS, cluster_of, running, version_of
+from .systems import ETCD, RACOS, cluster_of, explaining, running, version_of
 from .workload import RANGE_PATH, Puts, Values, key_of
 
 _COMPACT_PATH: Final = "/etcdserverpb.KV/Compact"
@@ -140,9 +140,9 @@ def measure(plan: StorePlan, progress: Progress, say: Callable[[str], None]) -> 
                 cluster = cluster_of(
                     system, plan.nodes, home, plan.etcd, plan.etcd_flags, plan.client_port, plan.tls
                 )
-                with running(cluster):
+                with running(cluster), explaining(system, cluster):
                     results.append(asyncio.run(_Visit(plan, system, cluster, progress, say).run()))
-            except (ClusterError, LoadError, OSError, TimeoutError) as error:
+            except (ClusterError, OSError) as error:
                 raise BenchError(f"{system}: {error}") from error
             finally:
                 shutil.rmtree(home, ignore_errors=True)
@@ -338,7 +338,7 @@ class _Visit:
         for name in cluster.names:
             cluster.kill(name)
         begin = monotonic()
-        await asyncio.to_thread(cluster.start_all)
+        cluster.start_all()  # in this thread: nodes die with the one that started them
         while not await self._answers():
             if monotonic() - begin > _RESTART_TIMEOUT_S:
                 raise LoadError(f"no answer in {_RESTART_TIMEOUT_S:g} s after a restart")

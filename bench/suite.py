@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -29,11 +29,12 @@ def run_suite(
     *,
     seconds: float | None,
     repetitions: int | None,
+    cut_short: Callable[[Comparison], None] | None = None,
     **options: Any,
 ) -> list[str]:
     """Measure the parts that the directory lacks; the names of those still lacking.
 
-    `chosen` names parts, none means all. Raises BenchError with one clear line.
+    `chosen` names parts, none means all. Failures, and `cut_short`, are those of `compare`.
     """
     nodes = options["nodes"]
     parts = {part.name: part for part in _suite(name) if cases_of(part, nodes)}
@@ -56,7 +57,7 @@ def run_suite(
             repetitions=repetitions or part.repetitions,
             **options,
         )
-        _write(path, compare(plan, progress))
+        _write(path, compare(plan, progress, cut_short))
     return [part.name for part in parts.values() if not _path(directory, part).exists()]
 
 

@@ -15,7 +15,16 @@ from typing import Final
 from racos import __version__
 
 from .drive import BenchError
-from .local import EtcdCluster, LocalCluster, NotFound, Supervisor, find_program, named_for
+from .load import LoadError
+from .local import (
+    ClusterError,
+    EtcdCluster,
+    LocalCluster,
+    NotFound,
+    Supervisor,
+    find_program,
+    named_for,
+)
 
 RACOS: Final = "racos"
 ETCD: Final = "etcd"
@@ -23,6 +32,7 @@ QUEUE: Final = "racos-queue"  # the published algorithm
 _OTHER_CODE: Final = re.compile(rf"{RACOS}-k([1-9])")  # so many data fragments; 1: plain copies
 # etcd's default of 2 GiB ends a longer run of large puts.
 _FLAGS: Final = ("--quota-backend-bytes=8589934592",)
+_ENDING_SECONDS: Final = 2.0  # a node may close its connections so long before it has ended
 _OWN_FLAGS: Final = {
     RACOS: ("--log-level=warn",),
     ETCD: ("--log-level=error",),
@@ -89,6 +99,22 @@ def running(cluster: Supervisor) -> Iterator[Supervisor]:
     """The cluster started and ready, and trusted."""
     with cluster, trusting(cluster):
         yield cluster
+
+
+@contextmanager
+def explaining(system: str, cluster: Supervisor | None, during: str = "") -> Iterator[None]:
+    """A failure inside is a BenchError that names the system, and what dead nodes said last: their
+    logs are about to be removed. A death that no client has noticed is a failure as well."""
+
+    def failure(*causes: str) -> BenchError:
+        return BenchError(f"{system}: {'; '.join(causes)}" + (during and f" (during {during})"))
+
+    try:
+        yield
+    except (BenchError, ClusterError, LoadError, OSError) as error:
+        raise failure(str(error), *(cluster.deaths(_ENDING_SECONDS) if cluster else ())) from error
+    if cluster and (deaths := cluster.deaths()):
+        raise failure(*deaths)
 
 
 @contextmanager

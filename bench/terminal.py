@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NoReturn
@@ -27,8 +27,9 @@ from racos.tls.client import ClientTls
 from .cases import Case
 from .compare import Plan, compare
 from .drive import BenchError
-from .overview import print_overview
+from .overview import print_cut_short, print_overview
 from .report import figures_of, print_report
+from .result import Comparison
 from .scratch import remove_leftovers
 from .store import StorePlan, measure, print_store, to_json
 from .suite import read_parts, run_suite
@@ -65,8 +66,8 @@ def run_cases(
 
             check_format(plot)
         _prepare(plan.systems, plan.etcd, plan.data_dir)
-        with _bars() as bars:
-            comparison = compare(plan, _Display(bars))
+        with _remains() as keep, _bars() as bars:
+            comparison = compare(plan, _Display(bars), keep)
         # Neither a full disk nor a closed pipe (`| head`) may cost what the other one would get.
         try:
             if json_file is not None:
@@ -95,8 +96,10 @@ def run_parts(
     with _refusals():
         names = _systems(systems, None)
         _prepare(names, options["etcd"], options["data_dir"])
-        with _bars() as bars:
-            missing = run_suite(suite, out, parts, _Display(bars), systems=names, **options)
+        with _remains() as keep, _bars() as bars:
+            missing = run_suite(
+                suite, out, parts, _Display(bars), cut_short=keep, systems=names, **options
+            )
         measured = read_parts(out)
         table = table_of(measured)
         (out / TABLE_NAME).write_text(table)
@@ -178,6 +181,18 @@ def _bars() -> Progress:
         TextColumn("{task.fields[note]}"),
         console=Console(stderr=True),
     )
+
+
+@contextmanager
+def _remains() -> Iterator[Callable[[Comparison], None]]:
+    """Takes a comparison that is cut short, and shows it when the bars are over. On stderr: no
+    program is to take it for a whole one."""
+    kept: list[Comparison] = []
+    try:
+        yield kept.append
+    finally:
+        for comparison in kept:
+            print_cut_short(comparison, Console(stderr=True))
 
 
 def _print_json(figures: dict[str, Any]) -> None:

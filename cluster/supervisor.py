@@ -102,6 +102,7 @@ class Supervisor:
         self.directory = directory.absolute()
         self._detached = detached
         self._processes: dict[str, Process] = {}
+        self._expected: set[str] = set()  # to run: started here, and not killed or stopped since
         self._context: ssl.SSLContext | None = None  # for probes; made when it is needed
 
     def __enter__(self) -> Self:
@@ -183,6 +184,22 @@ class Supervisor:
         except FileNotFoundError:
             return ""
         return lines[-1][:_LOG_LINE_MAX] if lines else ""
+
+    def deaths(self, patience: float = 0.0) -> list[str]:
+        """A line for each node that was started here, and has ended without being told to here.
+        Waits up to `patience` seconds for the first."""
+        names = [name for name in self.names if name in self._expected]
+        deadline = time.monotonic() + patience
+        while State.GONE not in map(self.state, names) and time.monotonic() < deadline:
+            time.sleep(_PROBE_PAUSE)
+        return [self._death(name) for name in names if self.state(name) is State.GONE]
+
+    def _death(self, name: str) -> str:
+        text = f"{name} ended"
+        if (code := self._processes[name].exit_code) is not None:
+            text += f" by signal {-code}" if code < 0 else f" with exit code {code}"
+        last = self.last_log_line(name)
+        return f"{text}, its last log line: {last}" if last else text
 
     def is_ready(self, name: str) -> bool:
         """Whether the node answers its readiness probe with 200."""
@@ -298,6 +315,7 @@ class Supervisor:
     def kill(self, name: str) -> None:
         """SIGKILL; returns when the process is gone, and its ports are free."""
         process = self._alive(name)
+        self._expected.discard(name)
         process.signal(signal.SIGKILL)
         if not process.wait(_KILL_TIMEOUT):
             raise ClusterError(f"{name} (pid {process.pid}) is still there after SIGKILL")
@@ -312,12 +330,14 @@ class Supervisor:
     def stop(self, name: str) -> int | None:
         """Orderly stop: SIGTERM, SIGKILL after `stop_timeout`. The exit code, if it is known."""
         process = self._alive(name)
+        self._expected.discard(name)
         _stop([process], self.stop_timeout)
         return process.exit_code
 
     def stop_all(self) -> None:
         """Stops all nodes at once, as `stop`; also those that another supervisor restarted."""
         self._adopt()
+        self._expected.clear()
         _stop(self._processes.values(), self.stop_timeout)
 
     def close(self) -> None:
@@ -379,6 +399,7 @@ class Supervisor:
             environ=_environ(),
             leashed=not self._detached,
         )
+        self._expected.add(node.name)
         self._save()
 
     def _adopt(self) -> None:
