@@ -197,7 +197,8 @@ class Follower:
 
     # -- effects ---------------------------------------------------------------------------------
 
-    def take_effects(self) -> Effects:
+    def take_effects(self, *, holds: bool = False) -> Effects:
+        del holds  # it has no lane
         reads = self.barrier.take_ready(self.window.frontier)
         effects = Effects(self._records, 0, self._sends, self._applied, [], [], [], reads, None)
         self._records, self._sends, self._applied = [], [], []

@@ -363,8 +363,9 @@ class Replica:
 
     # -- effects ---------------------------------------------------------------------------------
 
-    def take_effects(self) -> Effects:
-        """What this turn wants done. An idle lane is skipped here: the caller proposes first."""
+    def take_effects(self, *, holds: bool = False) -> Effects:
+        """What this turn wants done. An idle lane is skipped here: the caller proposes first, or
+        `holds` its slot in the newest round for a batch that is about to come."""
         window, looks, self._looks = self.window, self._looks, False
         self.stirred = False
         first = window.slots.get(window.frontier)
@@ -376,7 +377,7 @@ class Replica:
         own = self.own
         is_due = own.next <= self.highest_round or own.next > own.ample
         if looks or is_due or self.barrier.waiting or self.peers.ahead:
-            self._keep_up(looks)
+            self._keep_up(looks, holds)
         if looks or window.frontier != self._handed_out:
             self._handed_out = window.frontier
             note = self._noting.due(window.frontier, self.now)
@@ -392,7 +393,7 @@ class Replica:
         every = records, token, sends, applied, rejected, rebuilds, serves, reads, wish
         return tuple.__new__(Effects, every)  # without a call of Python
 
-    def _keep_up(self, looks: bool) -> None:
+    def _keep_up(self, looks: bool, holds: bool) -> None:
         """With the others: rounds ahead are reserved, and passed over if nothing is proposed."""
         if self.vow.silent:
             return
@@ -403,7 +404,7 @@ class Replica:
             highest = max(highest, self.window.highest_one // self.quorum.total + self.peers.ahead)
         if looks or own.ample < highest or own.ample < own.next:
             self._reserve()
-        if own.next <= highest:
+        if own.next < highest or (own.next == highest and not holds):
             skip = own.skip_to(highest)
             if skip is not None:
                 window = self.window

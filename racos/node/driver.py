@@ -316,7 +316,8 @@ class Driver:
             self.relay.turn(cast(Follower, self.replica), now)
         elif batcher.commands or batcher.ready:
             self._propose(now)
-        effects = self.replica.take_effects()
+        holds = batcher.pacing.held_until < inf and self._holds_slot(now)
+        effects = self.replica.take_effects(holds=holds)
         self._frontier = self.replica.window.frontier
         if effects.sends and not self.stall.is_on:  # first, as others wait for it
             self._outbound.send(effects.sends, self.connected, self._frontier, now)
@@ -371,6 +372,12 @@ class Driver:
                 self._has_more_to_propose = self.batcher.has_work
                 return
 
+    def _holds_slot(self, now: float) -> bool:
+        """The own one in the newest round, for clients that are about to come back."""
+        holds = self.batcher.pacing.holds(now)
+        self.wake_at = min(self.wake_at, self.batcher.pacing.held_until)
+        return holds
+
     def _due(self, now: float) -> float:
         """When to propose what waits."""
         if self.relay is not None:
@@ -413,7 +420,8 @@ class Driver:
         if self._lazy_since >= 0 and now - self._lazy_since < LAZY_FLUSH_SECONDS:
             return False
         if self._promised_since is not None:
-            due = self.batcher.pacing.sync_due(self._promised_since, now, self.log.queued_bytes)
+            size, open_round = self.log.queued_bytes, self._frontier // self.quorum.total
+            due = self.batcher.pacing.sync_due(self._promised_since, now, size, open_round)
             if due > now:
                 self.wake_at = min(self.wake_at, due)
                 return False
@@ -478,7 +486,7 @@ class Driver:
             self.batcher.pacing.decided(seconds)
             if seconds >= BACKLOG_SECONDS or self.batcher.throttle.allowance < inf:
                 self._throttle(proposal, seconds)
-            self.batcher.pacing.expect(len(proposal.replies), self.batcher.commands)
+            self.batcher.pacing.expect(len(proposal.replies), self.batcher.commands, proposal.size)
         if proposal is not None and proposal.prepared.commands:
             commands = self._encoder.bind(proposal.prepared, round_, lane)
             self.applier.add(self.catalog.place(position), commands, proposal.replies)

@@ -235,8 +235,9 @@ class QueueReplica:
 
     # -- effects ---------------------------------------------------------------------------------
 
-    def take_effects(self) -> Effects:
+    def take_effects(self, *, holds: bool = False) -> Effects:
         """What this turn wants done."""
+        del holds  # no slot is anybody's own
         self._advance_frontier()
         self._reserve()
         self._probe()

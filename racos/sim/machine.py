@@ -369,8 +369,8 @@ class Machine:
             observer.received(lane, sender, message)
             receive(sender, message)
 
-        def tapped_effects() -> Effects:
-            effects = take_effects()
+        def tapped_effects(*, holds: bool = False) -> Effects:
+            effects = take_effects(holds=holds)
             observer.effects(lane, effects, log.last_sequence + 1)
             return effects
 

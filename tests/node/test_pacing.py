@@ -111,7 +111,7 @@ def test_on_slow_disks_many_are_waited_for_and_those_who_come_back(seconds, comm
     for number in range(100):
         pacing.answered(number)
         pacing.decided(seconds)
-        pacing.expect(commands, 0)
+        pacing.expect(commands, number % 2)  # no regulars
         pacing.began(number + rest)
         pacing.proposed(number, commands, number + rest)
     pacing.began(100.0)

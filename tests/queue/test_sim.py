@@ -47,8 +47,8 @@ def test_without_faults_each_call_is_answered() -> None:
 def test_a_promise_before_its_sync_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     take = QueueReplica.take_effects
 
-    def hasty(replica: QueueReplica) -> object:
-        effects = take(replica)
+    def hasty(replica: QueueReplica, **options) -> object:
+        effects = take(replica, **options)
         replica.persisted(effects.token)
         return effects
 

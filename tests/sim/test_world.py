@@ -182,8 +182,8 @@ def test_a_broken_rule_is_found_and_shrunk(monkeypatch: pytest.MonkeyPatch) -> N
 def test_a_promise_before_its_sync_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     take = Replica.take_effects
 
-    def hasty(replica: Replica) -> object:
-        effects = take(replica)
+    def hasty(replica: Replica, **options) -> object:
+        effects = take(replica, **options)
         replica.persisted(effects.token)
         return effects
 

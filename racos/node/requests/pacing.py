@@ -18,6 +18,9 @@ before are likely to have one in this, and until theirs are here, or a short whi
 could be answered anyway. Many bytes are written at once, though: the disk can work on them while
 the others still code theirs.
 
+A lane with `regulars` does not guess how long to wait. It proposes when they are all back. If
+another lane is quicker, it holds its slot in that round until then, and the round's sync waits too.
+
 Where syncs are slow, as on disks behind a network, few clients are a case of their own. If they
 write again as soon as they are answered, even one in each lane is waited for: out of step, each put
 would wait for the rest of another's sync before its own. If they come at random, nobody is waited
@@ -35,12 +38,15 @@ from __future__ import annotations
 from math import inf
 from typing import Final, NamedTuple
 
+from racos.node.requests.regulars import IN_VAIN, Regulars
+
 _SMOOTHING: Final = 0.1  # weight of the newest measurement
-_MOSTLY: Final = 4  # reads for each write
+_MOSTLY: Final = 4  # reads for each write, or the other way round
 _LATELY: Final = 16  # rounds
 _FEW: Final = 3.0  # commands in a batch, on average
 _FEW_A_SECOND: Final = 300  # of a lane: in a long round even few clients make larger batches
 _PROMPT: Final = 0.7  # share of batches that began right after an answer; at random it is less
+_ALIKE: Final = 4  # rounds with the same lanes, after which a sync counts on these
 SLOW_SYNC_SECONDS: Final = 0.0015  # from here on, a timer or a thread costs less than a sync
 IN_FLIGHT: Final = 4  # batches of a lane
 
@@ -59,6 +65,7 @@ class Patience(NamedTuple):
     sync_bytes_min: int = 256 << 10  # as much is worth a sync of its own
     share_back: float = 0.15  # in the place of `share`, once the clients of the own lane are back
     timer_seconds: float = 0.001  # no wait is shorter (`racos.node.ports.WAKE_SECONDS_MIN`)
+    share_regulars: float = 2.0  # for regulars, and a timer more; it ends when they are back
 
 
 ALONE = Patience(share=0.0, sync_share=0.0)
@@ -74,17 +81,23 @@ class Pacing:
         "_lanes",
         "_lanes_before",
         "_lanes_in_step",
+        "_own_round",
         "_passed_round",
         "_patience",
         "_prompt",
         "_proposed_at",
         "_read_round",
         "_reads",
+        "_regulars",
+        "_regulars_seconds",
+        "_rest",
         "_round",
         "_round_since",
+        "_rounds_alike",
         "_seconds",
         "_since",
         "_slow_sync",
+        "held_until",
         "proposed_commands",
         "trip",
     )
@@ -93,6 +106,11 @@ class Pacing:
         self._patience = patience
         self.proposed_commands = 0
         self.trip = 0.0  # of a round, the seconds that distance takes
+        self.held_until = inf  # the own slot of a round that others have begun; inf: none is
+        self._regulars = Regulars()
+        self._regulars_seconds = 0.0  # how long they are waited for
+        self._own_round = -1  # of the last proposal
+        self._rest = inf  # seconds from an answer to the first command of the last batch
         self._slow_sync = 0.0  # its seconds, where a round is mostly that
         self._is_paced = False  # whether the own lane waits for anybody
         self._answered_at = -inf  # clients of the own lane
@@ -111,6 +129,7 @@ class Pacing:
         self._lanes = 0  # bit set of the other lanes that have one there
         self._lanes_before = 0  # likewise of the one before
         self._lanes_in_step = 0  # those of these that had one before that, too
+        self._rounds_alike = 0  # so many in a row had the same lanes as the one before
 
     def note_times(self, trip: float, sync: float) -> None:
         """What distance, and a sync here, take at least."""
@@ -126,21 +145,48 @@ class Pacing:
 
     def _note_round(self, round_: int, now: float) -> None:
         if round_ > self._round:
+            if self._lanes == self._lanes_before:
+                self._rounds_alike += 1
+            else:
+                if self._lanes_before & ~self._lanes and self._counts_on_lanes():
+                    self._regulars.delayed(IN_VAIN)
+                self._rounds_alike = 0
             self._round = round_
             self._round_since = now
             self._lanes_in_step = self._lanes_before & self._lanes
             self._lanes_before, self._lanes = self._lanes, 0
+            holds = (
+                self._regulars.are_awaited
+                and round_ == self._own_round + 1
+                and now - max(self._proposed_at, self._answered_at) < 2 * self._regulars_seconds
+            )
+            self.held_until = now + self._regulars_seconds if holds else inf
+
+    def _counts_on_lanes(self) -> bool:
+        """Whether the other lanes of the last round seem to have regulars, as the own one has."""
+        return self._regulars.are_awaited and self._rounds_alike >= _ALIKE
+
+    def holds(self, now: float) -> bool:
+        """Whether the own lane still keeps its slot. To be asked after it could propose."""
+        if now >= self.held_until:
+            self.held_until = inf
+            self._regulars.delayed(IN_VAIN)
+        return self.held_until < inf
 
     def began(self, now: float) -> None:
         """Work came while none was waiting."""
         self._since = now
         self._passed_round = max(self._passed_round, self._heard_round)
         wait = min(self._patience.share * self._seconds, self._patience.seconds_max)
-        is_prompt = now - self._answered_at < wait
-        self._prompt += _SMOOTHING * (is_prompt - self._prompt)
+        self._rest = now - self._answered_at
+        self._prompt += _SMOOTHING * ((self._rest < wait) - self._prompt)
 
     def proposed(self, round_: int, commands: int, now: float) -> None:
         self._note_round(round_, now)
+        if self._regulars.are_awaited and self._lanes | self._lanes_before:
+            late = (now - self._round_since) / max(self._seconds, self._patience.timer_seconds)
+            self._regulars.delayed(IN_VAIN if commands < self._expected else late)
+        self.held_until = inf
         self.proposed_commands += commands
         self._commands += _SMOOTHING * (commands - self._commands)
         if self._slow_sync:
@@ -149,7 +195,7 @@ class Pacing:
         else:
             self._is_paced = self._commands >= self._patience.commands_min
         self._reads *= 1 - _SMOOTHING
-        self._passed_round = round_
+        self._passed_round = self._own_round = round_
         self._proposed_at = now
         self._expected = 0
         self._since = now  # what waits already is the next batch's
@@ -173,10 +219,23 @@ class Pacing:
         """From a proposal to its decision, lately."""
         return self._seconds
 
-    def expect(self, answered: int, waiting: int) -> None:
-        """So many clients of the own lane get their answers, while so many commands wait."""
+    def expect(self, answered: int, waiting: int, size: int = 0) -> None:
+        """So many clients of the own lane get their answers, for a batch of `size` bytes, while so
+        many commands wait."""
         self._expected = max(self._expected, waiting) + answered
         self._answered_at = self._since  # which `answered` has just set
+        self._count_regulars(size)
+
+    def _count_regulars(self, size: int) -> None:
+        """None are waited for where rounds overlap, or batches have syncs of their own. Nor are
+        those who also read: the last of them comes long after the others."""
+        patience = self._patience
+        wait = patience.share_regulars * min(self._seconds, patience.seconds_max)
+        self._regulars_seconds = wait + patience.timer_seconds
+        may_wait = patience.share > 0 and not self.trip and size < patience.sync_bytes_min
+        only_write = _MOSTLY * self._reads < self._commands
+        rest = self._rest / self._seconds if may_wait and only_write and self._seconds else inf
+        self._regulars.counted(self._own_round, self._expected, rest)
 
     def answered(self, now: float) -> None:
         """Batches of any lanes were decided: clients are answered, here or elsewhere."""
@@ -187,21 +246,26 @@ class Pacing:
         `open_round` is the lowest that is not decided."""
         patience = self._patience
         is_much = size >= patience.bytes_min
-        if is_much or not patience.share or not self._is_paced:
+        are_regulars = self._regulars.are_awaited
+        if is_much or not patience.share or not (self._is_paced or are_regulars):
             return now
+        are_back = commands and commands >= self._expected
+        if self.held_until < inf:
+            return now if are_back else self.held_until
         if self.trip and self._overlaps():
             return self._proposed_at + self._seconds / IN_FLIGHT
         if self._heard_round > self._passed_round:
             return now  # others have begun a round that is still open here
         if self._round >= open_round:
             return self._round_since + patience.round_share * self._seconds
-        are_back = commands and commands >= self._expected
         is_alone = not self._lanes | self._lanes_before
         # Who came during a sync in the loop is read after it, and passes for one who is back. If
         # fewer than usual were enough, two groups of clients would take turns for ever.
         are_all = are_back and commands >= round(self._commands)
         if is_alone and (are_all or self._seconds < patience.timer_seconds):
             return now
+        if are_regulars and not is_alone:
+            return now if are_back else self._since + self._regulars_seconds
         mixed = min(self._reads / max(self._commands, 1.0), 1.0)
         share = patience.share_back if are_back else patience.share
         # Beside a slow sync a read or two are short: if these clients are back, so are the others.
@@ -213,11 +277,18 @@ class Pacing:
         """Not where a round is mostly work: more rounds would be more work."""
         return self._seconds < 2 * self.trip and 2 * self._reads < self._commands
 
-    def sync_due(self, since: float, now: float, size: int = 0) -> float:
+    def sync_due(self, since: float, now: float, size: int = 0, open_round: int = 0) -> float:
         """When to sync promises of `size` bytes that wait since then; not later than `now`: at
-        once."""
+        once. `open_round` is the lowest that is not decided."""
         patience, missing = self._patience, self._lanes_before & ~self._lanes
-        if not missing or size >= patience.sync_bytes_min:
+        if size >= patience.sync_bytes_min:
+            return now
+        if open_round >= self._round:  # else regulars may need this very sync for their answers
+            if self.held_until < inf:
+                return self.held_until
+            if missing and self._counts_on_lanes():
+                return since + self._regulars_seconds
+        if not missing:
             return now
         if not self._is_paced:
             in_step = self._lanes_in_step
