@@ -54,6 +54,13 @@ def test_a_lane_proposes_when_its_last_regular_is_back(is_first):
     assert (lane.wait(3), lane.wait(4)) == (WAIT, 0)
 
 
+def test_even_a_single_regular_waits_for_the_end_of_a_round_that_it_has_missed():
+    lane = Lane(clients=(1,))
+    assert not lane.holds(ahead=1)
+    lane.pacing.began(lane.now)
+    assert lane.wait(1) > 0
+
+
 def test_one_sync_is_for_the_held_slot_and_for_all_usual_lanes():
     lane = Lane()
     assert lane.holds()

@@ -85,13 +85,14 @@ def test_others_lose_little(monkeypatch, arrange):
     assert gain(monkeypatch, arrange, seconds=1.0) > 0.9
 
 
-def test_a_slot_is_given_up_on_time_when_its_clients_are_gone():
+@pytest.mark.parametrize("size", [10, 600_000], ids=["the sync waits too", "it does not"])
+def test_a_slot_is_given_up_on_time_when_its_clients_are_gone(size):
     pools = Pools()
     equals(pools)
     pools.run(0.2)
     pools.ends_at = pools.events.now
     pools.run(0.003)
-    reply = pools.put(2, b"key", 10)
+    reply = pools.put(2, b"key", size)
     pools.run(0.012)  # less than from one tick to the next
     assert reply.done()
 
