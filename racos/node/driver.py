@@ -486,7 +486,8 @@ class Driver:
             self.batcher.pacing.decided(seconds)
             if seconds >= BACKLOG_SECONDS or self.batcher.throttle.allowance < inf:
                 self._throttle(proposal, seconds)
-            self.batcher.pacing.expect(len(proposal.replies), self.batcher.commands, proposal.size)
+            answered, waiting = len(proposal.replies), self.batcher.commands
+            self.batcher.pacing.expect(answered, waiting, proposal.size, len(self._in_flight))
         if proposal is not None and proposal.prepared.commands:
             commands = self._encoder.bind(proposal.prepared, round_, lane)
             self.applier.add(self.catalog.place(position), commands, proposal.replies)

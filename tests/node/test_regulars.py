@@ -5,8 +5,10 @@ from math import inf
 
 import pytest
 
+from racos.mvcc.command import Put
 from racos.node.requests.pacing import ALONE, Pacing, Patience
 from racos.node.requests.regulars import IN_VAIN, Regulars
+from tests.node.cluster import Cluster
 
 ROUND = 0.002
 WAIT = pytest.approx(2 * ROUND + 0.001, rel=0.02)
@@ -108,6 +110,14 @@ def test_a_slot_is_held_for_a_moment_and_in_the_next_round_only():
 )
 def test_for_whom_no_slot_is_held(unlike):
     assert not Lane(**unlike).holds()
+
+
+def test_who_writes_by_the_clock_keeps_several_batches_in_flight():
+    cluster = Cluster(3, 1, 2, delay=0.005)
+    for _ in range(100):
+        cluster.submit(0, Put(b"k"))
+        cluster.run(0.004)
+    assert cluster.driver(0).frontier // 3 > 85  # rounds
 
 
 def test_less_is_asked_of_several_and_of_those_who_are_awaited_already():

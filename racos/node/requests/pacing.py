@@ -219,11 +219,13 @@ class Pacing:
         """From a proposal to its decision, lately."""
         return self._seconds
 
-    def expect(self, answered: int, waiting: int, size: int = 0) -> None:
+    def expect(self, answered: int, waiting: int, size: int = 0, in_flight: int = 0) -> None:
         """So many clients of the own lane get their answers, for a batch of `size` bytes, while so
-        many commands wait."""
+        many commands wait, and so many more batches are in flight."""
         self._expected = max(self._expected, waiting) + answered
         self._answered_at = self._since  # which `answered` has just set
+        if in_flight:  # of somebody who writes by the clock, and has not waited for an answer
+            self._rest = inf
         self._count_regulars(size)
 
     def _count_regulars(self, size: int) -> None:
