@@ -9,6 +9,7 @@ from racos.mvcc.command import Put
 from racos.node.requests.pacing import ALONE, Pacing, Patience
 from racos.node.requests.regulars import IN_VAIN, Regulars
 from tests.node.cluster import Cluster
+from tests.node.test_return_under_load import with_one_taking
 
 ROUND = 0.002
 WAIT = pytest.approx(2 * ROUND + 0.001, rel=0.02)
@@ -112,12 +113,15 @@ def test_for_whom_no_slot_is_held(unlike):
     assert not Lane(**unlike).holds()
 
 
+@pytest.mark.slow
 def test_who_writes_by_the_clock_keeps_several_batches_in_flight():
     cluster = Cluster(3, 1, 2, delay=0.005)
     for _ in range(100):
         cluster.submit(0, Put(b"k"))
         cluster.run(0.004)
     assert cluster.driver(0).frontier // 3 > 85  # rounds
+    cluster, _ = with_one_taking((5, 2, 3))  # rounds take longer, so that more of them overlap
+    assert cluster.driver(0).frontier // 5 > 0.85 * cluster.driver(0).store.revision
 
 
 def test_less_is_asked_of_several_and_of_those_who_are_awaited_already():
