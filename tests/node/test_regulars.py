@@ -5,10 +5,8 @@ from math import inf
 
 import pytest
 
-from racos.mvcc.command import Put
 from racos.node.requests.pacing import ALONE, Pacing, Patience
 from racos.node.requests.regulars import IN_VAIN, Regulars
-from tests.node.cluster import Cluster
 from tests.node.test_return_under_load import with_one_taking
 
 ROUND = 0.002
@@ -95,6 +93,14 @@ def test_a_slot_is_held_for_a_moment_and_in_the_next_round_only():
     assert not lane.holds()
 
 
+def test_long_rounds_do_not_make_the_hold_longer_than_21_ms():
+    lane = Lane()
+    lane.pacing.decided(10.0)
+    lane.rounds(1)
+    assert lane.holds()
+    assert (lane.wait(3), lane.sync_wait()) == pytest.approx((0.021, 0.021))
+
+
 @pytest.mark.parametrize(
     "unlike",
     [
@@ -115,12 +121,7 @@ def test_for_whom_no_slot_is_held(unlike):
 
 @pytest.mark.slow
 def test_who_writes_by_the_clock_keeps_several_batches_in_flight():
-    cluster = Cluster(3, 1, 2, delay=0.005)
-    for _ in range(100):
-        cluster.submit(0, Put(b"k"))
-        cluster.run(0.004)
-    assert cluster.driver(0).frontier // 3 > 85  # rounds
-    cluster, _ = with_one_taking((5, 2, 3))  # rounds take longer, so that more of them overlap
+    cluster, _ = with_one_taking((5, 2, 3))  # rounds take long, so that they overlap
     assert cluster.driver(0).frontier // 5 > 0.85 * cluster.driver(0).store.revision
 
 

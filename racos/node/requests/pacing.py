@@ -224,13 +224,13 @@ class Pacing:
         many commands wait, and so many more batches are in flight."""
         self._expected = max(self._expected, waiting) + answered
         self._answered_at = self._since  # which `answered` has just set
-        if in_flight:  # of somebody who writes by the clock, and has not waited for an answer
-            self._rest = inf
-        self._count_regulars(size)
+        self._count_regulars(size, in_flight)
 
-    def _count_regulars(self, size: int) -> None:
+    def _count_regulars(self, size: int, in_flight: int) -> None:
         """None are waited for where rounds overlap, or batches have syncs of their own. Nor are
         those who also read: the last of them comes long after the others."""
+        if in_flight:  # the newest batch did not wait for an answer: somebody writes by the clock
+            self._rest = inf
         patience = self._patience
         wait = patience.share_regulars * min(self._seconds, patience.seconds_max)
         self._regulars_seconds = wait + patience.timer_seconds
