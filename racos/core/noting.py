@@ -4,36 +4,52 @@ Nobody waits for that, and a record of it, with the step of the node's index tha
 tenth of the work of a put that comes alone. So one record speaks of all slots of some time. What a
 crash takes from it is asked of the others again, or agreed on again from the promises that the log
 does have.
+
+Under load a step takes about as long as a round, and all members wait for one that writes it. So
+they write theirs at the same time: after rounds that follow from the decided batches alone.
 """
 
 from __future__ import annotations
+
+from math import inf
 
 from racos.core.messages import AppliedRecord
 
 NOTE_SECONDS = 0.02  # between two records
 NOTE_BATCHES = 32  # so many do not wait for that
+NOTE_BYTES = 32 << 10  # of one lane's descriptors between two common records, at most
+_LARGE_BYTES = 2 << 10  # of a descriptor: smaller ones make steps that hold nobody up
+COMMON_SECONDS = 0.06  # in the place of NOTE_SECONDS, while a common record is ahead
 
 
 class Noting:
     """Of one life of a replica; `start` is the frontier that its log knows."""
 
-    __slots__ = ("_noted_at", "_ones", "_start")
+    __slots__ = ("_common", "_lanes", "_noted_at", "_ones", "_start")
 
-    def __init__(self, start: int, now: float) -> None:
+    def __init__(self, start: int, now: float, lanes: int = 1) -> None:
+        self._lanes = lanes
+        self._common = inf  # the frontier at which all members make a record
         self._start = start
         self._ones: list[int] = []
         self._noted_at = now
 
-    def add(self, position: int) -> None:
-        """A batch is handed out for applying: the next one in order."""
+    def add(self, position: int, size: int = 0) -> None:
+        """A batch is handed out for applying: the next one in order. `size` is its descriptor's."""
         self._ones.append(position)
+        if size >= _LARGE_BYTES:
+            # A power of two of rounds: the ends of longer strides are ends of shorter ones, too.
+            stride = self._lanes << (NOTE_BYTES // size // 2).bit_length()
+            self._common = min(self._common, position + stride - position % stride)
 
     def due(self, frontier: int, now: float) -> AppliedRecord | None:
         """What to write down now, all slots below `frontier` being decided and handed out."""
         if frontier == self._start:
             return None
-        if now - self._noted_at < NOTE_SECONDS and len(self._ones) < NOTE_BATCHES:
-            return None
+        if frontier < self._common and len(self._ones) < NOTE_BATCHES:
+            patience = COMMON_SECONDS if self._common < inf else NOTE_SECONDS
+            if now - self._noted_at < patience:
+                return None
         record = AppliedRecord(self._start, frontier, tuple(self._ones))
-        self._start, self._ones, self._noted_at = frontier, [], now
+        self._start, self._ones, self._noted_at, self._common = frontier, [], now, inf
         return record

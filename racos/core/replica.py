@@ -117,7 +117,7 @@ class Replica:
         self._rejected: list[tuple[int, Payload]] = []
         self._serves: list[tuple[int, int]] = []
         self._early: dict[int, tuple[int, Pay]] = {}
-        self._noting = Noting(past.frontier, now)
+        self._noting = Noting(past.frontier, now, settings.quorum.total)
         self._handed_out = -1  # the frontier when the driver had all batches below it
         self._reservations: list[tuple[int, int]] = []  # (token, upto)
         self._beat_at = now - settings.beat_every
@@ -429,7 +429,7 @@ class Replica:
                 record = PayRecord(slot.lane, slot.round, slot.payload, slot.stored, False)
                 self.outbox.record(record)
             self._applied.append((slot.position, slot.payload))
-            self._noting.add(slot.position)
+            self._noting.add(slot.position, len(slot.payload.descriptor))
             window.advance(1)
         if window.round > self.highest_round + 1:
             self._saw(window.round - 1)

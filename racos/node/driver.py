@@ -400,6 +400,8 @@ class Driver:
                 self.checkpoint.noted = record.end
                 self.healer.holdings.appended_applied(sequence, record.end)
                 self.catalog.note_order(record)
+                if not effects.applied and self.applier.between_batches:  # else after applying
+                    self.checkpoint.reached(self.applier.position)
             else:
                 promises = self.votes  # else it is history, which the voters have synced
         self._tokens.append((sequence, effects.token))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from racos.core.messages import AppliedRecord
-from racos.core.noting import NOTE_BATCHES, NOTE_SECONDS, Noting
+from racos.core.noting import COMMON_SECONDS, NOTE_BATCHES, NOTE_SECONDS, Noting
 
 
 def test_one_record_speaks_of_all_slots_of_some_time() -> None:
@@ -24,3 +26,37 @@ def test_many_batches_do_not_wait() -> None:
         assert noting.due(position, 0.0) is None
         noting.add(position)
     assert noting.due(NOTE_BATCHES, 0.0) == AppliedRecord(0, NOTE_BATCHES, (*range(NOTE_BATCHES),))
+
+
+def rounds_noted(start, sizes):
+    """By a member whose last record ended at that position; a size for each lane's batches."""
+    noting, rounds = Noting(start, 0.0, len(sizes)), []
+    for position in range(start, 24 * len(sizes)):
+        if size := sizes[position % len(sizes)]:
+            noting.add(position, size)
+        if record := noting.due(position + 1, 0.0):
+            rounds.append(record.end / len(sizes))
+    return rounds
+
+
+@pytest.mark.parametrize(
+    ("sizes", "stride"),
+    [
+        ((3000, 3000, 3000), 8),
+        ((5000,) * 5, 4),
+        ((0, 9000, 3000), 2),
+        ((10, 1 << 20, 0), 1),
+    ],
+)
+def test_large_batches_are_noted_after_the_same_rounds_wherever_a_member_began(sizes, stride):
+    for first in range(stride):
+        assert rounds_noted(first * len(sizes), sizes) == [*range(stride, 25, stride)]
+
+
+def test_a_common_record_is_waited_for_longer_but_not_for_ever():
+    noting = Noting(0, 0.0, 3)
+    noting.add(0, 3000)
+    assert noting.due(3, 2 * NOTE_SECONDS) is None
+    assert noting.due(3, COMMON_SECONDS) == AppliedRecord(0, 3, (0,))
+    noting.add(3, 1000)
+    assert noting.due(6, COMMON_SECONDS + 1.1 * NOTE_SECONDS) == AppliedRecord(3, 6, (3,))

@@ -20,18 +20,18 @@ REST = 0.0002
 class Pools(Load):
     """A round takes about a millisecond."""
 
-    def __init__(self, nodes=3, seed=1):
-        super().__init__(nodes, seed=seed, delay=0.00005, sync=0.0004, turn=0.00005)
+    def __init__(self, nodes=3, seed=1, **options):
+        super().__init__(nodes, seed=seed, delay=0.00005, sync=0.0004, turn=0.00005, **options)
         self.ends_at = inf
 
-    def client(self, *lanes, rest=REST):
+    def client(self, *lanes, rest=REST, size=10):
         """Goes to these in turn; the seconds that its puts take."""
         turns, waits = cycle(lanes), []
 
         def put():
             began = self.events.now
             if began < self.ends_at:
-                self.put(next(turns), b"key", 10).add_done_callback(lambda it: done(it, began))
+                self.put(next(turns), b"key", size).add_done_callback(lambda it: done(it, began))
 
         def done(reply, began):
             reply.result()
