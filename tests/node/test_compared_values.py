@@ -51,6 +51,24 @@ def test_a_transaction_needs_a_value_of_the_one_before_and_another():
     assert not holds(cluster, guard(b"a", GREATER, b"b"), guard(b"b", GREATER, b"0"))
 
 
+def test_the_index_gets_nothing_of_a_batch_that_waits_for_a_value():
+    cluster = cluster_with({b"a": b"a" * 500})
+    for key in (b"noted at once", b"noted while the next batch waits"):
+        cluster.run(1.0, cluster.submit(0, Put(key)).done)
+    first = cluster.submit(0, Put(b"once"))
+    last = cluster.submit(0, Txn((guard(b"a", GREATER, b"0"),), (Put(b"!"),)))
+    while not first.done():
+        assert cluster.step()
+    assert cluster.driver(0).checkpoint.noted < cluster.driver(0).applier.position
+    cluster.split(0, 1)
+    cluster.split(0, 2)
+    cluster.run(0.2)
+    assert not last.done()
+    cluster.shelves[0].flush()
+    cluster.crash(0)
+    assert cluster.start(0).store.range(Range(b"once")).kvs[0].version == 1
+
+
 def test_guards_come_to_what_the_bytes_say():
     texts = [b"m" * 500 + end for end in (b"", b"\0", b"\0\0", b"\xff")]
     stored = {b"%d" % number: text for number, text in enumerate(texts)}

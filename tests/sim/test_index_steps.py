@@ -1,6 +1,7 @@
 """When members under load write to their indexes: everybody waits for each of them meanwhile."""
 
 from itertools import pairwise
+from statistics import median
 
 import pytest
 
@@ -34,3 +35,4 @@ def test_all_members_make_large_steps_at_the_same_positions(nodes):
         pools.client(lane, size=1500)
     steps = [set(made) for made in steps_of(pools)]
     assert len(set.intersection(*steps)) > 0.85 * len(set.union(*steps)) > 10
+    assert median(later - earlier for earlier, later in pairwise(sorted(steps[0]))) == 4 * nodes
