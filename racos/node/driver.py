@@ -205,7 +205,11 @@ class Driver:
         known, keeper, holdings = self.applier.position, self.keeper, self.healer.holdings
         recovered.configs = keeper.configs.known
         begun = read_begun(self.shelf)
-        for entry in self.log.replay(keeper.retention.start) if not self.log.is_replayed else ():
+
+        def check() -> None:
+            self.checkpoint.replayed(recovered.frontier)
+
+        for entry in () if self.log.is_replayed else self.log.replay(keeper.retention.start, check):
             if entry.sequence <= begun:
                 continue  # of an earlier generation: the index has all of it
             record, values = records.decode(entry.kind, entry.header)
@@ -224,7 +228,6 @@ class Driver:
         for position, said in recovered.slots.items():
             if said.payload is not None:
                 said.payload = self.catalog.payload(position)
-        self.checkpoint.replayed(recovered.frontier)
         holdings.replayed(recovered.frontier)
         return recovered
 

@@ -87,8 +87,10 @@ class TappedLog(Log):
     lane: int
     observer: Observer
 
-    def replay(self, start: int = 1) -> Iterator[Replayed]:
-        for entry in super().replay(start):
+    def replay(
+        self, start: int = 1, check: Callable[[], None] = lambda: None
+    ) -> Iterator[Replayed]:
+        for entry in super().replay(start, check):
             self.observer.replayed(self.lane, entry)
             yield entry
         self.observer.replay_ended(self.lane, self.durable_sequence)

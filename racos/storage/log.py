@@ -189,20 +189,24 @@ class Log:
         """Whether `replay` has been gone through."""
         return self._mark is not None
 
-    def replay(self, start: int = 1) -> Iterator[Replayed]:
+    def replay(
+        self, start: int = 1, check: Callable[[], None] = lambda: None
+    ) -> Iterator[Replayed]:
         """The records of segment `start` and all later ones in order, once, after `open`.
 
         Exhaust it before appending. Streams: blobs are checked but not kept. Segments before
         `start` are not read: they only keep values. LogError on damage, with nothing overwritten,
         or if one of the segments is not there. A torn tail is cut durably before the iterator ends.
+        `check` is called before that, and raises if the log must not end at `last_sequence`.
         """
         assert self._mark is None, "the log was replayed already"
         reader = Reader(self._disk, self._headers_from(start), read_mark(self._disk))
-        for entry in reader.records():
+        self.last_sequence = reader.sequence  # these segments may have no record
+        for entry in reader.records(check):
             self.last_sequence = entry.sequence
             self.durable_sequence = reader.proven
             yield entry
-        self._replayed_sequence = self.last_sequence = self.durable_sequence = reader.sequence
+        self._replayed_sequence = self.durable_sequence = reader.sequence
         self._position = reader.end
         self._sizes = {number: self._size_on_disk(number) for number in self._headers}
         self._sizes.update(reader.sizes)

@@ -9,13 +9,13 @@ be cut: the replica stops and has to be repaired. What proves that record s was 
 - any later record with a valid head was queued when s was already known to be durable.
 
 The limit: if power is lost before the mark reached the disk (the kernel writes it within about
-30 s) and rot then hits the very last batch, nothing can tell it from a torn tail.
+30 s) and rot then hits the very last batch, nothing in the log can tell it from a torn tail.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from typing import NamedTuple
 
@@ -67,8 +67,9 @@ class Reader:
         """Up to which of the records read so far they are known to be durable."""
         return min(self._durable, self.sequence)
 
-    def records(self) -> Iterator[Replayed]:
-        """All records; then the tail is cut and the rest made durable. LogError on damage."""
+    def records(self, check: Callable[[], None] = lambda: None) -> Iterator[Replayed]:
+        """All records; then, unless `check` raises, the tail is cut and the rest made durable.
+        LogError on damage."""
         last = self._headers[-1]
         for index, header in enumerate(self._headers):
             if header.first_sequence != self.sequence + 1:
@@ -84,6 +85,7 @@ class Reader:
                 self.sizes[header.number] = self.end
                 if header is last:
                     self._check_end(header, window)
+                    check()
                     self._settle(window, file)
 
     def _segment(self, header: SegmentHeader, window: Window) -> Iterator[Replayed]:

@@ -193,6 +193,12 @@ class TestDamage:
         flip(path, log_end(path) - 20)
         assert "were synced" in home.refused()
 
+    def test_a_log_cut_below_its_index_though_the_mark_is_gone(self, home: Home) -> None:
+        path = home.data / SEGMENT
+        (home.data / MARK).unlink()
+        os.truncate(path, path.read_bytes().index(value(1)))
+        assert "log and index do not belong together" in home.refused()
+
     def test_a_flipped_bit_in_the_segment_header(self, home: Home) -> None:
         flip(home.data / SEGMENT, SEGMENT_HEADER_BYTES // 2)
         assert "segment header damaged" in home.refused()
@@ -229,11 +235,19 @@ class TestTornTail:
         patch(path, log_end(path), b"\x9eRc\xd1 torn, torn, torn" * 10)
         assert home.values() == [value(number) for number in range(VALUES)]
 
-    def test_a_last_record_cut_short_before_it_was_promised(self, home: Home) -> None:
-        path = home.data / SEGMENT
-        (home.data / MARK).unlink()  # as if power failed before it reached the disk
-        os.truncate(path, log_end(path) - 8)
-        assert len(home.values()) >= VALUES - 1
+    @pytest.mark.parametrize("has_mark", [True, False])
+    def test_a_last_record_cut_short_before_it_was_promised(
+        self, home: Home, tmp_path: Path, has_mark: bool
+    ) -> None:
+        # The put is made in a copy: index and mark learn of a record only when it is synced.
+        later = Home(home.spec, shutil.copytree(home.data, tmp_path / "later"))
+        with serving(later.flags()), channel(home.spec.nodes[0].endpoint) as opened:
+            Client(opened).put(key=b"key/torn", value=value(VALUES))
+        log = (later.data / SEGMENT).read_bytes()
+        (home.data / SEGMENT).write_bytes(log[: log.index(value(VALUES)) + 8])
+        if not has_mark:
+            (home.data / MARK).unlink()
+        assert home.values() == [value(number) for number in range(VALUES)]
 
     def test_after_the_cut_it_starts_again(self, home: Home) -> None:
         path = home.data / SEGMENT

@@ -22,8 +22,11 @@ from racos.mvcc.shelf import MemoryShelf
 from racos.node.log.checkpoint import Flushes, read_applied
 from racos.node.peers.outbound import HOLD_SECONDS
 from racos.storage.log import LogError
+from racos.storage.mark import MARK_NAME
 from racos.storage.memdisk import MemDisk
+from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
+from tests.storage.test_damage import files
 
 
 def put_many(cluster: Cluster, count: int, start: int = 0) -> None:
@@ -112,6 +115,21 @@ def test_an_index_ahead_of_its_log_is_refused_in_one_line() -> None:
     with pytest.raises(LogError, match="log and index do not belong together") as refused:
         cluster.start(0)
     assert "\n" not in str(refused.value)
+
+
+def test_what_the_index_rests_on_is_not_cut_as_a_torn_tail() -> None:
+    cluster = Cluster(3, 1, 2)
+    put_many(cluster, 10)
+    flush(cluster)
+    cluster.crash(0)
+    disk, name = cluster.disks[0], segment_name(1)
+    disk.remove(MARK_NAME)
+    whole = disk.content(name)
+    disk.overwrite(name, whole[: whole.index(b"value9")])
+    before = files(disk)
+    with pytest.raises(LogError, match="log and index do not belong together"):
+        cluster.start(0)
+    assert files(disk) == before
 
 
 def test_the_index_is_never_ahead_of_what_the_log_has_durable() -> None:

@@ -83,6 +83,17 @@ def test_without_the_mark_the_last_batch_counts_as_torn_and_the_log_goes_on() ->
         assert [record.kind for record in open_log(disk)[1]] == [0, 1, 9]
 
 
+def test_who_checks_the_end_knows_it_also_if_no_record_is_read() -> None:
+    disk, _ = three_batches(with_mark=True)
+    log, _ = open_log(disk)
+    log.end_segment()
+    commit(log)
+    log.close()
+    log, ends = Log.open(disk, member_id=MEMBER, cluster_id=CLUSTER), []
+    assert not list(log.replay(2, lambda: ends.append(log.last_sequence)))
+    assert ends == [3]
+
+
 def test_a_record_written_again_at_the_place_of_another_is_damage() -> None:
     disk, starts = three_batches(with_mark=False)
     content = bytearray(disk.content(FIRST))

@@ -148,9 +148,9 @@ class Checkpoint:
         last = self._log.last_sequence
         if frontier < self.found.position or last < self.found.sequence:
             raise LogError(
-                f"log and index do not belong together: the log ends at record {last} with slots "
-                f"below {frontier} applied, the index rests on record {self.found.sequence} and "
-                f"slots below {self.found.position}; the log was cut or replaced: with its own log "
+                f"log and index do not belong together: the log can be read up to record {last}, "
+                f"the index rests on record {self.found.sequence} and slots below "
+                f"{self.found.position}; the log is cut, damaged or replaced: with its own log "
                 "this member starts again, without it `racos recover` rebuilds it from the others"
             )
 
