@@ -63,6 +63,8 @@ __all__ = [
     "entries_between",
     "erase",
     "index_options",
+    "may_pass",
+    "means_damage",
     "merge",
     "owner_of",
 ]
@@ -81,6 +83,7 @@ LARGE_VALUE_BYTES = 1024  # from here on a value is written once, beside the sor
 
 OWNER = b"\xffowner"  # format, member and cluster; above every key that others can scan
 DAMAGED = "DAMAGED"
+_GONE = "No such file or directory"
 _READ_AHEAD_BYTES = 64 << 10
 _MARKS_MAX = 64  # an iterator without a bound passes so many in a row; then another way is taken
 _first = itemgetter(0)
@@ -425,14 +428,14 @@ class Index:
             if _lacks_space(error):
                 self._flush_starved = True
                 return
-            self._damage = f"{self.directory}: index cannot be written: {error}"
+            self._give_up(f"cannot be written: {error}", for_good=means_damage(error))
 
     def _run_compaction(self) -> None:
         try:
             self._merging.merge_all(self._db)
         except Exception as error:  # as above
             if not _lacks_space(error) and "Shutdown in progress" not in str(error):
-                self._damage = f"{self.directory}: index cannot be compacted: {error}"
+                self._give_up(f"cannot be compacted: {error}", for_good=means_damage(error))
 
     def _lasts(self, starts: Sequence[bytes], ends: Sequence[bytes]) -> Lasts:
         try:
@@ -534,11 +537,15 @@ class Index:
     def _fail(self, error: Exception | str) -> NoReturn:
         if self._is_closed:  # no damage; and the directory may be another index's by now
             raise ShelfClosed
-        self._damage = f"{self.directory}: index is damaged: {error}"
-        if "IO error" not in str(error):
-            with contextlib.suppress(OSError):
-                (self.directory / DAMAGED).write_text(self._damage + "\n")
+        self._give_up(f"is damaged: {error}", for_good=not may_pass(error))
         raise ShelfError(self._damage)
+
+    def _give_up(self, why: str, *, for_good: bool) -> None:
+        text = f"{self.directory}: index {why}"
+        if for_good:
+            with contextlib.suppress(OSError):
+                (self.directory / DAMAGED).write_text(text + "\n")
+        self._damage = text  # last: another thread may end the process for it
 
 
 class IndexSnapshot:
@@ -590,6 +597,16 @@ def erase(directory: Path) -> None:
     shutil.rmtree(directory, ignore_errors=True)
 
 
+def means_damage(error: Exception | str) -> bool:
+    """Whether the database says that one of its files is wrong, or gone."""
+    return "Corruption" in str(error) or _GONE in str(error)
+
+
+def may_pass(error: Exception | str) -> bool:
+    """Whether it may work at another start: rights, a lock, a disk that fails for now."""
+    return "IO error" in str(error) and _GONE not in str(error)
+
+
 def _batch_of(changes: Changes) -> WriteBatch:
     batch = WriteBatch(raw_mode=True)
     put = batch.put
@@ -610,6 +627,10 @@ def _open(directory: Path, memtable_bytes: int) -> Rdict:
     damaged = directory / DAMAGED
     if damaged.exists():
         raise ShelfError(damaged.read_text().strip() or f"{directory}: index is damaged")
+    # RocksDB would begin anew, and delete the files that it finds.
+    current = directory / "CURRENT"
+    if not current.exists() and any(directory.glob("*.sst")):
+        raise ShelfError(f"{directory}: index cannot be opened: {current}: {_GONE}")
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         return Rdict(str(directory), index_options(memtable_bytes))

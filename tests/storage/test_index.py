@@ -447,6 +447,37 @@ def test_a_file_that_is_gone_or_cut_is_named(tmp_path: Path, place: int, how: st
         victim.write_bytes(bytes(len(data)))
     with pytest.raises(ShelfError):
         read_everything(tmp_path / "index")
+    with pytest.raises(ShelfError):  # else each start would succeed, and end at the next read
+        open_index(tmp_path / "index")
+
+
+@pytest.mark.slow
+def test_damage_that_a_compaction_meets_is_known_at_the_next_start(tmp_path: Path) -> None:
+    victim = filled(tmp_path / "index")[0]
+    victim.write_bytes(victim.read_bytes().replace(b"01500" * 20, b"01501" * 20))
+    index = open_index(tmp_path / "index")
+    index.put(b"k01000", b"new")
+    index.commit()
+    index.durable(0)
+    index.compact()
+    index._compactor.join()
+    with contextlib.suppress(ShelfError):
+        index.close()
+    with pytest.raises(ShelfError, match="Corruption"):
+        open_index(tmp_path / "index")
+
+
+@pytest.mark.parametrize("gone", [["CURRENT"], ["CURRENT", "*.log"]], ids=" ".join)
+def test_without_the_name_of_its_books_it_is_not_taken_for_new(tmp_path: Path, gone) -> None:
+    directory = tmp_path / "index"
+    filled(directory)
+    for pattern in gone:
+        (victim,) = directory.glob(pattern)
+        victim.unlink()
+    before = {path: path.read_bytes() for path in directory.iterdir()}
+    with pytest.raises(ShelfError, match="CURRENT: No such file"):
+        open_index(directory)
+    assert {path: path.read_bytes() for path in directory.iterdir()} == before
 
 
 @pytest.mark.parametrize("name", ["CURRENT", "MANIFEST"])
