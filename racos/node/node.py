@@ -159,6 +159,7 @@ class Node:
         self._compact_at = 0.0  # the index, if the disk is short then
         self._index_bytes, self._measure_at = 0, 0.0
         try:
+            self._data.check_owner()
             remember(config.data_dir, identity, config.k)
             self.flusher = LogFlusher(self._loop, self._flushed, self._fail)
             self._reader = DiskReader(self._loop)

@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 from racos.storage.disk import Disk, File, Readable
-from racos.storage.record import SegmentHeader, pack_segment_header
+from racos.storage.record import (
+    SEGMENT_HEADER_BYTES,
+    BadHeader,
+    SegmentHeader,
+    pack_segment_header,
+    parse_segment_header,
+)
 from racos.storage.removed import Removed
 
 __all__ = [
@@ -15,6 +22,7 @@ __all__ = [
     "Place",
     "Window",
     "create_segment",
+    "first_header",
     "segment_name",
     "segment_numbers",
 ]
@@ -60,6 +68,15 @@ def segment_numbers(disk: Disk, removed: Removed) -> tuple[list[int], list[int]]
         if expected not in kept and expected not in removed:
             raise Damaged(f"{disk.path(segment_name(expected))}: log segment is missing")
     return numbers, [number for number in found if number in removed]
+
+
+def first_header(disk: Disk) -> SegmentHeader | None:
+    """That of the oldest segment whose header can be read."""
+    for name in sorted(disk.list()):
+        if name.endswith(_SUFFIX):
+            with closing(disk.open(name)) as file, suppress(BadHeader):
+                return parse_segment_header(file.read(0, SEGMENT_HEADER_BYTES))
+    return None
 
 
 def create_segment(disk: Disk, header: SegmentHeader) -> File:

@@ -221,6 +221,11 @@ class TestDamage:
         path.write_bytes(path.read_bytes()[:20])
         assert "identity.json: damaged" in home.refused()
 
+    def test_an_identity_that_is_gone_is_made_by_the_right_flags_alone(self, home: Home) -> None:
+        (home.data / "identity.json").unlink()
+        assert "identity.json is missing" in home.refused("--initial-cluster-token=other")
+        assert home.values() == [value(number) for number in range(VALUES)]
+
     def test_an_identity_of_a_newer_format(self, home: Home) -> None:
         path = home.data / "identity.json"
         path.write_text(json.dumps(json.loads(path.read_text()) | {"version": 99}))

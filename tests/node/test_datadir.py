@@ -226,6 +226,17 @@ def test_without_the_whole_log_it_is_put_aside_too(tmp_path: Path) -> None:
     assert len(aside(tmp_path)) == 1
 
 
+@pytest.mark.parametrize("pattern", ["CURRENT", "MANIFEST-*", "*.sst"])
+def test_so_is_one_that_lacks_a_file(tmp_path: Path, pattern: str) -> None:
+    data = datadir(tmp_path)
+    started(data)
+    next((tmp_path / "index").glob(pattern)).unlink()
+    with pytest.raises(ShelfError) as error:
+        data.place.open()
+    data.mend(error.value)
+    assert len(aside(tmp_path)) == 1
+
+
 def test_a_log_on_a_disk_that_is_not_mounted_is_no_damage(tmp_path: Path) -> None:
     started(datadir(tmp_path))
     log_gone(tmp_path)

@@ -22,11 +22,12 @@ from racos.node.disk.free_space import Room, Sizes
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
-from racos.storage.disk import Disk, DiskSpace, OsDisk
-from racos.storage.index import DAMAGED, Index
+from racos.storage.disk import Disk, DiskSpace, OsDisk, ReadOnlyDisk
+from racos.storage.identity import IDENTITY_NAME, IdentityError
+from racos.storage.index import DAMAGED, Index, may_pass, means_damage
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
-from racos.storage.segment import segment_name
+from racos.storage.segment import first_header, segment_name
 from racos.storage.staging import INDEX_FOLDER, INDEX_FOLDERS, IndexPlace
 from racos.storage.vow import VowFile, open_vow
 
@@ -63,6 +64,20 @@ class DataDir:
         self.index: Index | None = None
         self._unusable: ShelfError | None = None  # why the index is being rebuilt
         self.place = IndexPlace(self._path, **self._ids)
+
+    def check_owner(self) -> None:
+        """Before an identity is written in the place of a lost one: flags would not count after
+        that. IdentityError if the log is not of that member."""
+        identity, folder = self._path / IDENTITY_NAME, self._path / LOG_FOLDER
+        if identity.exists() or not folder.is_dir():
+            return
+        header = first_header(ReadOnlyDisk(folder))
+        if header and self._ids != {"member_id": header.member_id, "cluster_id": header.cluster_id}:
+            raise IdentityError(
+                f"{identity} is missing, and the log belongs to member {header.member_id:x} of "
+                f"cluster {header.cluster_id:x}, which the flags do not name: put it back, or give "
+                "the --initial-... flags with which this directory was made"
+            )
 
     def open(self) -> Index:
         """Open everything; the index. LogError, ShelfError or OSError: see `mend`."""
@@ -135,7 +150,7 @@ class DataDir:
         if self._unusable is not None:
             self.place.unshelve()
             unusable, self._unusable, is_whole = self._unusable, None, False
-            if _may_pass(unusable) or not self._may_ask:
+            if may_pass(unusable) or not self._may_ask:
                 raise ShelfError(f"{unusable}; it is kept, as the log cannot replace it: {error}")
         if isinstance(error, ShelfError) and is_whole:
             log.warning("index.rebuilt from the log, as it cannot be used: %s", error)
@@ -159,7 +174,7 @@ class DataDir:
             return False
         if isinstance(error, ShelfTorn):
             return True
-        return (self.place.path / DAMAGED).exists() or "Corruption" in str(error)
+        return (self.place.path / DAMAGED).exists() or means_damage(error)
 
     def close(self) -> None:
         self.close_index()
@@ -177,11 +192,6 @@ class DataDir:
         self.close()
         self.place.install()
         return self.open()
-
-
-def _may_pass(error: ShelfError) -> bool:
-    """Whether the index may open at another start: rights, a lock, a disk that fails for now."""
-    return "IO error" in str(error) and "No such file" not in str(error)
 
 
 def may_ask(config: NodeConfig) -> bool:
