@@ -18,6 +18,7 @@ from racos.storage.index import DAMAGED
 from racos.storage.log import Damaged, LogError
 from racos.storage.segment import segment_name
 from racos.storage.vow import VOW_NAME, Written, read_vow
+from tests.storage.test_log import commit
 
 MEMBERS = tuple((f"n{i}", (f"http://127.0.0.1:{i}",)) for i in (1, 2, 3))
 
@@ -235,6 +236,23 @@ def test_so_is_one_that_lacks_a_file(tmp_path: Path, pattern: str) -> None:
         data.place.open()
     data.mend(error.value)
     assert len(aside(tmp_path)) == 1
+
+
+def test_one_that_is_gone_is_named_and_no_empty_one_takes_its_place(tmp_path: Path) -> None:
+    data = datadir(tmp_path, 1)
+    data.open()
+    list(data.log.replay())
+    data.log.append(1, b"record")
+    data.log.end_segment()
+    commit(data.log)
+    data.log.remove([1])
+    commit(data.log)
+    data.close()
+    shutil.rmtree(tmp_path / "index")
+    with pytest.raises(Damaged, match="the index is gone"):
+        data.open()
+    data.close()
+    assert not (tmp_path / "index").exists()
 
 
 def test_a_log_on_a_disk_that_is_not_mounted_is_no_damage(tmp_path: Path) -> None:

@@ -6,12 +6,13 @@ import os
 import random
 import shutil
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from cluster.commands import run
-from racos.core.messages import Buffer
+from racos.core.messages import AppliedRecord, Buffer
 from racos.core.quorum import Quorum
 from racos.core.replica import Settings
 from racos.erasure.codec import Codec
@@ -19,6 +20,8 @@ from racos.mvcc.auth.commands import RoleAdd, RoleGrant, UserAdd, UserGrant
 from racos.mvcc.command import Command, Compact, DeleteRange, LeaseGrant, Put, Result
 from racos.node.driver import Driver
 from racos.node.integrity.fsck import Checked, NotChecked, fsck
+from racos.node.log import records
+from racos.node.log.checkpoint import write_applied
 from racos.node.ports import Options, World
 from racos.storage.disk import OsDisk
 from racos.storage.identity import DirectoryLock, check_or_create
@@ -27,6 +30,7 @@ from racos.storage.log import GroupCommit, Log
 from racos.storage.survey import Finding
 from racos.storage.vow import VOW_NAME, Written, write_vow
 from tests.node.cluster import Outcome
+from tests.storage.test_log import commit
 
 KEYS = 40
 SEGMENT_BYTES = 16 << 10
@@ -226,6 +230,10 @@ def no_identity(data: Path) -> None:
     (data / "identity.json").unlink()
 
 
+def index_gone(data: Path) -> None:
+    shutil.rmtree(data / "index")
+
+
 def index_cut(data: Path) -> None:
     for path in (data / "index").glob("*.sst"):
         path.write_bytes(path.read_bytes()[:200])
@@ -292,6 +300,47 @@ def test_an_index_of_which_nothing_was_flushed_before_a_crash_is_sound(
     checked, found = check(data)
     assert found == []
     assert checked.entries == 0
+
+
+def test_an_index_that_the_log_can_replace_may_be_missing(data: Path) -> None:
+    index_gone(data)
+    checked, found = check(data)
+    assert (checked.damage, [finding.what for finding in found]) == (0, ["there is no index"])
+
+
+def cleaned(log: Log) -> None:
+    log.remove([1])
+
+
+def with_state_taken(log: Log) -> None:
+    log.append(*records.encode(AppliedRecord(1000, 1001, ())))
+
+
+def change_log(data: Path, change: Callable[[Log], None]) -> None:
+    with closing(Log.open(OsDisk(data / "log"), member_id=1, cluster_id=9)) as log:
+        list(log.replay())
+        change(log)
+        commit(log)
+
+
+@pytest.mark.parametrize("change", [cleaned, with_state_taken], ids=lambda each: each.__name__)
+@pytest.mark.parametrize("harm", [index_gone, index_cut], ids=lambda each: each.__name__)
+def test_no_new_index_is_promised_from_a_log_that_lacks_something(data, change, harm) -> None:
+    change_log(data, change)
+    harm(data)
+    _, (finding,) = check(data)
+    assert finding.is_damage
+    assert "refuses to start" in str(finding)
+
+
+@pytest.mark.parametrize(("position", "damage"), [(999, 1), (1000, 0)])
+def test_an_index_from_before_a_state_was_taken_is_named(data: Path, position, damage) -> None:
+    change_log(data, with_state_taken)
+    with closing(Index(data / "index", member_id=1, cluster_id=9)) as index:
+        write_applied(index, position, 1)
+        index.commit()
+        index.durable(0)
+    assert check(data)[0].damage == damage
 
 
 def test_an_index_of_another_member_is_named(data: Path) -> None:

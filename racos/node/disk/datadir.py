@@ -102,6 +102,8 @@ class DataDir:
         segment = min(self._segment_bytes, sizes.segment)
         self.log = Log.open(disk, **self._ids, segment_bytes=segment, ballast=ballast)
         self._log = self.log
+        if not self.log.is_whole and not os.path.lexists(self.place.path):
+            raise Damaged(f"{self.place.path}: the index is gone, and the log cannot replace it")
         self._written = (0, 0, 0)
         self.room = Room(partial(self._space, disk), ballast, lambda: self.log.written_bytes)
         self.place.memtable_bytes = sizes.memtable

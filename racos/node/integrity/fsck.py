@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
-from racos.core.messages import PayRecord
+from racos.core.messages import AppliedRecord, PayRecord
 from racos.erasure.verify import BadFragment, check_fragment
 from racos.errors import ShelfError
 from racos.mvcc import encoding
@@ -47,7 +47,7 @@ _UNKNOWN = "its fragments cannot be made again here: rebuild this member from th
 _STOPS = "the node refuses to start with it"
 _ANEW = "the next start makes it anew from the log"
 _REPLACED = "the member takes it anew from the others; one alone stops with it"
-_NEEDED = "the node refuses to start with it, or rebuilds this member from the others"
+_NEEDED = "the node refuses to start, or rebuilds this member from the others"
 
 
 class NotChecked(Exception):
@@ -108,6 +108,8 @@ class _Check:
         )
         self._state = Reading()
         self._references: Counter[int] = Counter()  # position -> versions that refer to it
+        self._noted = 0  # the log calls all slots below it applied
+        self._gap_end = 0  # of the last slots that it passes over: an index has to have them
 
     def run(self) -> Checked:
         owner = self._identity()
@@ -122,8 +124,11 @@ class _Check:
         survey = Survey(self._disk, owner, start, self._tell, self._record, self._read)
         survey.run()
         if failure is not None:
-            self._tell(Finding(str(self._index_path()), None, failure, _replaced(survey)))
-        if index is not None:
+            self._tell(Finding(str(self._index_path()), None, failure, self._replaced(survey)))
+        elif index is None:
+            path, means = str(self._index_path()), self._replaced(survey)
+            self._tell(Finding(path, None, "there is no index", means, is_damage=means != _ANEW))
+        else:
             with closing(index):
                 self._index(index, survey, start)
         if self._file is not None:
@@ -166,6 +171,10 @@ class _Check:
 
         try:
             record, values = records.decode(stored.kind, stored.header)
+            if isinstance(record, AppliedRecord):
+                if record.start > self._noted:
+                    self._gap_end = record.start
+                self._noted = max(self._noted, record.end)
             if not isinstance(record, PayRecord):
                 return
             descriptor = records.unseal(scan.read(stored.blob_places[0]))
@@ -210,7 +219,6 @@ class _Check:
         """The index, or what is wrong with it; neither, if there is none."""
         path = self._index_path()
         if not path.exists():
-            self._tell(Finding(str(path), None, "there is no index", _ANEW, is_damage=False))
             return None, None
         try:
             index = FrozenIndex(path)
@@ -237,15 +245,22 @@ class _Check:
             self._batches(index, survey)
         except ShelfError as error:
             text = str(error).removeprefix(f"{path}: ")
-            self._tell(Finding(path, None, text, _replaced(survey)))
+            self._tell(Finding(path, None, text, self._replaced(survey)))
             return
         for position, count in sorted(self._references.items()):
             what = f"{count} versions refer to slot {position}, of which it names nothing"
             self._tell(Finding(path, None, what, "their values come from the other members"))
 
+    def _replaced(self, survey: Survey) -> str:
+        """What becomes of an index that cannot be used."""
+        return _ANEW if survey.is_whole and not self._gap_end else _NEEDED
+
     def _books(self, index: FrozenIndex, survey: Survey, start: int) -> None:
         applied = read_applied(index)
         read_configs(index)
+        if applied.position < self._gap_end and survey.is_whole and not self._damage:
+            what = f"it has slots below {applied.position}, the log goes on at {self._gap_end}"
+            self._tell(Finding(str(index.directory), None, what, _NEEDED))
         if applied.sequence > survey.last_sequence:
             what = (
                 f"it rests on record {applied.sequence} of the log, which ends at record "
@@ -317,11 +332,6 @@ class _Check:
     def _tell_of(self, place: Place, what: str, means: str) -> None:
         path = self._disk.path(segment_name(place.segment))
         self._tell(Finding(path, place.offset, what, means))
-
-
-def _replaced(survey: Survey) -> str:
-    """What becomes of an index that cannot be used."""
-    return _ANEW if survey.is_whole else _NEEDED
 
 
 def _version(key: bytes, data: bytes) -> CodedValue | None:
