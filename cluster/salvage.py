@@ -90,6 +90,10 @@ def _losses(found: Salvaged) -> list[str]:
             f"unsure: {found.gaps} times it is not known which writes were decided; those that are "
             "here were taken"
         )
+    lines += [
+        f"unsure: the log of {name} lacks its last records, which may have been acknowledged writes"
+        for name in found.cut_logs
+    ]
     if found.is_cut:
         lines.append("lost: newer writes, as too much is missing before them")
     if found.lost_batches:

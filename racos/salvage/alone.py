@@ -97,6 +97,8 @@ def _check(config: NodeConfig, found: Salvaged) -> None:
         why = "this member began anew, and had taken nothing from the others yet"
     elif found.lost_keys:
         why = f"the values of {found.lost_keys} keys need parts that other members had"
+    elif found.cut_logs:
+        why = "its log lacks its last records, which may have been acknowledged writes"
     elif not found.is_whole:
         why = "some of its data needs parts that other members had"
     else:

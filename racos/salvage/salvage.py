@@ -67,11 +67,12 @@ class Salvaged(NamedTuple):
     lost_keys: int  # whose present value is lost
     named: Sequence[bytes]  # the first of them
     size: int | None  # bytes of the backup; None: none was written, because of what is lost
+    cut_logs: Sequence[str] = ()  # members whose last records are lost, and may be in no other log
 
     @property
     def is_whole(self) -> bool:
         """Whether nothing is known to be lost."""
-        lost = self.lost_values or self.lost_batches or self.lost_writes
+        lost = self.lost_values or self.lost_batches or self.lost_writes or self.cut_logs
         return self.has_state and not (lost or self.gaps or self.is_cut)
 
 
@@ -217,6 +218,7 @@ class _Run:
             )
             for each in self._survivors
         ]
+        cut = [each for each in self._survivors if each.has_lost_end and each.has_memory]
         return Salvaged(
             sources=sources,
             members=self._generations.newest.total,
@@ -233,6 +235,7 @@ class _Run:
             lost_keys=self._lost_keys,
             named=tuple(self._named),
             size=None,
+            cut_logs=() if self._is_complete else tuple(each.identity.name for each in cut),
         )
 
     def _check(self, view: View) -> None:

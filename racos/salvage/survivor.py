@@ -11,6 +11,7 @@ import struct
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from itertools import zip_longest
 from pathlib import Path
 from typing import Final
@@ -37,7 +38,7 @@ from racos.storage.record import (
     SegmentHeader,
     parse_segment_header,
 )
-from racos.storage.removed import Unreadable, read_removed
+from racos.storage.removed import Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
 from racos.storage.segment import Damaged, Place, segment_name
 from racos.storage.staging import INDEX_FOLDER
@@ -57,6 +58,19 @@ class BadIndex(Exception):
     def __init__(self, survivor: Survivor, why: str) -> None:
         super().__init__(why)
         self.survivor = survivor
+
+
+@dataclass(slots=True)
+class _Holes:
+    """Records of a log that cannot be read, by their sequence; 0: there is none."""
+
+    durable: int  # records up to there were synced, and so promised
+    first: int = 0
+    at_end: int = 0  # the first behind the last record of what was applied
+
+    def add(self, sequence: int) -> None:
+        self.first = self.first or sequence
+        self.at_end = self.at_end or sequence
 
 
 class Survivor:
@@ -90,6 +104,7 @@ class Survivor:
         self.applied: list[AppliedRecord] = []
         self.votes: list[VoteRecord] = []
         self.has_lost_records = False
+        self.has_lost_end = False  # no later record says which writes were among the lost ones
 
     def _look_at(self, index: FrozenIndex) -> None:
         if not index.belongs_to(self.identity.member_id, self.identity.cluster_id):
@@ -142,53 +157,71 @@ class Survivor:
         """Read what a start would read. Of what was agreed on, only slots from `position` on are of
         interest."""
         self.batches, self.applied, self.votes = {}, [], []
-        headers = [self._header(number) for number in self._numbers() if number >= self._start]
+        numbers = [number for number in self._numbers() if number >= self._start]
+        headers = [self._header(number) for number in numbers]
         known = [header for header in headers if header is not None]
         self.has_lost_records = len(known) < len(headers)
-        # Records up to there were synced, and so promised.
-        durable = max(read_mark(self._disk), self._rests_on)
-        missing: int | None = None  # the first record that cannot be read
+        holes = _Holes(max(read_mark(self._disk), self._rests_on))
+        if not known or known[0].number != self._start:
+            holes.at_end = 1
         for header, following in zip_longest(known, known[1:]):
             path = self._disk.path(segment_name(header.number))
             is_followed = following is not None and following.number == header.number + 1
             last = following.first_sequence - 1 if is_followed else None
+            holes.durable = max(holes.durable, header.first_sequence - 1)
             try:
-                with closing(
-                    Scan(self._disk.open(segment_name(header.number)), header, last)
-                ) as scan:
-                    for sequence, stored in _records(scan):
-                        if stored is None:
-                            missing = missing or sequence
-                            continue
-                        durable = max(durable, stored.head.durable)
-                        self._note(stored, generations, position)
-                    if last is None:
-                        missing = missing or scan.sequence
+                for stored in self._sound_records(header, last, holes):
+                    self._note(stored, generations, position)
             except OSError as error:
                 self.damage.append(f"{path}: {error.strerror or error}")
                 self.has_lost_records = True
+                holes.at_end = holes.at_end or header.first_sequence
             progress(f"has read {path}")
-        if missing is not None and missing <= durable:
-            self.damage.append(f"{self._disk.path('')}: record {missing} cannot be read")
+        if holes.durable and self._start not in numbers and self._start not in self._removed():
+            self.damage.append(f"{self._disk.path(segment_name(self._start))}: is missing")
             self.has_lost_records = True
+        if 0 < holes.first <= holes.durable:
+            self.damage.append(f"{self._disk.path('')}: record {holes.first} cannot be read")
+            self.has_lost_records = True
+        self.has_lost_end = 0 < holes.at_end <= holes.durable or headers[-1:] == [None]
+        self.has_lost_records |= self.has_lost_end
+
+    def _sound_records(
+        self, header: SegmentHeader, last: int | None, holes: _Holes
+    ) -> Iterator[Stored]:
+        """Of a segment, which ends with the record `last` if that is known."""
+        with closing(Scan(self._disk.open(segment_name(header.number)), header, last)) as scan:
+            for sequence, stored in _records(scan):
+                if stored is None:
+                    holes.add(sequence)
+                    continue
+                holes.durable = max(holes.durable, stored.head.durable)
+                if stored.kind == records.Kind.APPLIED:
+                    holes.at_end = 0
+                yield stored
+            if last is None:
+                holes.add(scan.sequence)
 
     def ignore(self, why: str) -> None:
         """Use nothing of the log that the index does not name."""
         self.batches, self.applied, self.votes = {}, [], []
-        self.has_lost_records = True
+        self.has_lost_records = self.has_lost_end = True
         self.damage.append(f"{self._disk.path('')} is not used: {why}")
+
+    def _removed(self) -> Removed:
+        try:
+            return read_removed(self._disk)
+        except Unreadable:
+            return Removed()
 
     def _numbers(self) -> list[int]:
         """Of the segments, ascending."""
-        try:
-            removed = read_removed(self._disk)
-        except Unreadable:
-            removed = None
+        removed = self._removed()
         found = []
         for name in self._disk.list():
             stem = name.removesuffix(".log")
             with suppress(ValueError):
-                if stem != name and (removed is None or int(stem, 16) not in removed):
+                if stem != name and int(stem, 16) not in removed:
                     found.append(int(stem, 16))
         return sorted(found)
 

@@ -102,3 +102,11 @@ def test_a_member_that_has_nothing_yet_is_refused(data: Path) -> None:
     write_vow(OsDisk(data / "log"), Written(1, fresh=False, kept=False, upto=-1))
     with pytest.raises(BackupError, match="this member began anew"):
         begin_alone(configure(data))
+
+
+def test_a_member_whose_log_has_lost_its_end_does_not_go_on_without_it(data: Path) -> None:
+    (segment,) = data.glob("log/*.log")
+    segment.unlink()
+    with pytest.raises(BackupError, match=r"lacks its last records.*nothing was changed"):
+        begin_alone(configure(data))
+    assert len(read_identity(data).members) == 3

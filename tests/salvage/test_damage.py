@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from cluster.salvage import describe
 from racos.backup.source import Source
+from racos.core.messages import AppliedRecord
 from racos.mvcc.auth.commands import RoleGrant
 from racos.mvcc.command import Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.swaps import guarded
-from racos.node.log.records import Kind
+from racos.node.log.records import Kind, encode
 from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
 from racos.storage.disk import OsDisk
 from racos.storage.frozen import thaw
 from racos.storage.identity import DirectoryLock, Member, check_or_create
+from racos.storage.log import Log
+from racos.storage.mark import MARK_NAME
 from racos.storage.record import SEGMENT_HEADER_BYTES, parse_segment_header
 from racos.storage.scan import Scan
 from racos.storage.segment import segment_name
@@ -24,6 +29,7 @@ from racos.storage.vow import Written, write_vow
 from tests.node.cluster import Cluster
 from tests.node.test_accounts import SETUP, by
 from tests.salvage.test_schedules import keep
+from tests.storage.test_log import commit
 
 KEYS = [b"k%d" % number for number in range(8)]
 ANEW = Written(1, fresh=False, kept=False, upto=-1)
@@ -189,3 +195,85 @@ def test_a_log_that_ends_too_early_does_not_count(members: list[Path]) -> None:
     found, keys = run(*members)
     assert found.is_complete
     assert keys == set(KEYS)
+
+
+@pytest.fixture
+def small(tmp_path: Path) -> list[Path]:
+    """As `members`, with values that each of them has whole."""
+    cluster = Cluster(3, 1, 2)
+    for key in KEYS:
+        cluster.do(0, Put(key, b"value of " + key))
+        cluster.run(0.1)
+    return left_of(cluster, tmp_path)
+
+
+def end_cut(segment: Path) -> None:
+    data = segment.read_bytes()
+    segment.write_bytes(data[: data.index(b"value of k5")])
+
+
+def emptied_with_the_mark(segment: Path) -> None:
+    segment.write_bytes(b"")
+    segment.with_name(MARK_NAME).write_bytes(b"")
+
+
+def follow(segment: Path, *written: AppliedRecord, is_removed: bool) -> None:
+    """Another segment follows, with these records, and this one goes."""
+    header = parse_segment_header(segment.read_bytes()[:SEGMENT_HEADER_BYTES])
+    disk = OsDisk(segment.parent)
+    with closing(Log.open(disk, member_id=header.member_id, cluster_id=header.cluster_id)) as log:
+        list(log.replay())
+        log.end_segment()
+        for record in written:
+            log.append(*encode(record))
+        commit(log)
+        if is_removed:
+            log.remove([1])
+            commit(log)
+    segment.unlink(missing_ok=True)
+
+
+def left_to_an_index_that_is_gone(segment: Path) -> None:
+    follow(segment, is_removed=True)
+    segment.with_name(MARK_NAME).unlink()
+
+
+def of_unknown_voters(segment: Path) -> None:
+    path = segment.parents[1] / "identity.json"
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"generation": 1}))
+
+
+@pytest.mark.parametrize(
+    "harm",
+    [Path.unlink, end_cut, emptied_with_the_mark, left_to_an_index_that_is_gone, of_unknown_voters],
+    ids=lambda harm: harm.__name__,
+)
+def test_a_log_without_its_end_is_a_loss_unless_enough_others_are_whole(small, harm) -> None:
+    harm(small[0] / "log" / segment_name(1))
+    for given in (small[:1], small[:2]):
+        found, _ = run(*given)
+        assert (found.is_complete, found.is_whole, found.size) == (False, False, None)
+        assert "lacks its last records" in describe(found)[-1]
+    assert run(*small[:2], accept_loss=True)[1] == set(KEYS)
+    found, keys = run(*small)
+    assert (found.is_complete, found.is_whole, keys) == (True, True, set(KEYS))
+
+
+@pytest.mark.parametrize("is_removed", [True, False])
+def test_a_log_without_its_beginning_counts_if_that_was_removed(small, is_removed) -> None:
+    follow(small[0] / "log" / segment_name(1), AppliedRecord(1, 2, ()), is_removed=is_removed)
+    found, keys = run(*small[:2])
+    assert (found.is_complete, keys) == (is_removed, set(KEYS))
+
+
+def test_an_unfinished_write_is_no_loss(small: list[Path]) -> None:
+    end_cut(small[0] / "log" / segment_name(1))
+    (small[0] / "log" / MARK_NAME).unlink()
+    found, keys = run(small[0])
+    assert (found.is_whole, keys) == (True, set(KEYS[:5]))
+
+
+def test_neither_is_the_end_of_a_log_that_was_put_aside(small: list[Path]) -> None:
+    end_cut(shutil.copytree(small[0] / "log", small[0] / "damaged-1" / "log") / segment_name(1))
+    found, keys = run(small[0])
+    assert (found.is_whole, keys) == (True, set(KEYS))
