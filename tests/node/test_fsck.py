@@ -343,6 +343,18 @@ def test_an_index_from_before_a_state_was_taken_is_named(data: Path, position, d
     assert check(data)[0].damage == damage
 
 
+@pytest.mark.parametrize("is_cleaned", [True, False])
+def test_a_segment_that_is_not_there_is_named_once(data: Path, is_cleaned: bool) -> None:
+    index_gone(data)
+    Index(data / "index", member_id=1, cluster_id=9).close()
+    if is_cleaned:
+        change_log(data, cleaned)
+    else:
+        removed(data)
+    _, (finding,) = check(data)
+    assert "segment" in finding.what
+
+
 def test_an_index_of_another_member_is_named(data: Path) -> None:
     shutil.rmtree(data / "index")
     Index(data / "index", member_id=5, cluster_id=9).close()

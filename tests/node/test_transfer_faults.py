@@ -11,7 +11,7 @@ from racos.mvcc.shelf import MemoryShelf
 from racos.node.log.index_step import IndexStep
 from racos.node.peers.state_room import PAUSE_SECONDS, PAUSE_SECONDS_MAX, WANTED_SECONDS, StateRoom
 from racos.node.peers.state_transfer import AVOID_SECONDS
-from racos.storage.index import Index
+from racos.storage.index import DAMAGED, Index
 from tests.node.site import Site
 from tests.node.test_transfer import pair
 
@@ -216,6 +216,19 @@ def test_an_index_that_cannot_be_closed_is_discarded_all_the_same(tmp_path):
     assert not index.directory.exists()
     with contextlib.suppress(Exception):  # its files are gone
         failing.database.close()
+
+
+@pytest.mark.parametrize("failing", ["write", "flush"])
+@pytest.mark.parametrize("text", ["IO error: Too many open files", "Corruption: bad block"])
+def test_only_damage_keeps_an_index_from_the_next_start(tmp_path, failing, text):
+    index = Index(tmp_path / "index", member_id=1, cluster_id=1)
+    index._db = Failing(index._db, failing, text)
+    index.put(b"k", b"v")
+    index.commit(0)
+    with contextlib.suppress(ShelfError):
+        index.durable(0)
+    index.close()
+    assert (index.directory / DAMAGED).exists() == text.startswith("Corruption")
 
 
 @pytest.mark.parametrize("failing", ["write", "flush"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import shutil
 from contextlib import closing
@@ -277,3 +278,14 @@ def test_neither_is_the_end_of_a_log_that_was_put_aside(small: list[Path]) -> No
     end_cut(shutil.copytree(small[0] / "log", small[0] / "damaged-1" / "log") / segment_name(1))
     found, keys = run(small[0])
     assert (found.is_whole, keys) == (True, set(KEYS))
+
+
+def test_an_end_that_the_disk_does_not_give_is_a_loss(small, monkeypatch) -> None:
+    def intact(_scan, stored):
+        if stored.head.sequence > 5:
+            raise OSError(errno.EIO, "Input/output error")
+        return True
+
+    monkeypatch.setattr(Scan, "intact", intact)
+    found, _ = run(small[0])
+    assert (found.cut_logs, found.size) == (("n0",), None)
