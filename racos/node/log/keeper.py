@@ -317,8 +317,6 @@ class Background:
         """Do some, if it is the moment. All slots below `frontier` are with the applier.
         `most_advanced`: the peer that has applied most."""
         applier, checkpoint = self._applier, self._checkpoint
-        if applier.between_batches:
-            checkpoint.reached(applier.position)  # the log may have been told since it was
         is_closed = applier.between_batches and applier.position == checkpoint.position
         if not is_closed and self.due_at is not None and now - self.due_at < PATIENCE_SECONDS:
             return
