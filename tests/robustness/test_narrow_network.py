@@ -18,8 +18,8 @@ from tests.timing import TooLong, assert_time
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 PATIENCE = 20.0
-# A full queue drops packets, and TCP then rests for 0.2 s and more.
-FLAGS = ["--suspect-after=500ms"]
+# A full queue drops packets, and a member may then be silent for more than half a second.
+FLAGS = ["--suspect-after=1s"]
 VALUE = random.Random(1).randbytes(700_000)
 KEYS = [b"%d" % number for number in range(4)]
 
