@@ -33,15 +33,13 @@ from racos.storage.frozen import FrozenIndex
 from racos.storage.identity import Identity
 from racos.storage.mark import read_mark
 from racos.storage.record import (
-    SEGMENT_HEADER_BYTES,
     BadHeader,
     SegmentHeader,
-    parse_segment_header,
 )
 from racos.storage.removed import Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
-from racos.storage.segment import Damaged, Place, segment_name
-from racos.storage.staging import INDEX_FOLDER
+from racos.storage.segment import Damaged, Place, read_header, segment_name
+from racos.storage.staging import index_path
 from racos.storage.vow import read_vow
 
 __all__ = ["BadIndex", "Progress", "Survivor"]
@@ -85,7 +83,7 @@ class Survivor:
         self._disk = ReadOnlyDisk(directory / LOG_FOLDER)
         self._files: OrderedDict[int, File] = OrderedDict()
         self.index: FrozenIndex | None = None
-        self.index_path = _index_path(directory)
+        self.index_path = index_path(directory)
         self.damage: list[str] = []  # a line each, for the operator
         self.position = 0  # below it, the index has everything applied
         self._rests_on = 0  # the log's record that the index needs
@@ -228,8 +226,7 @@ class Survivor:
     def _header(self, number: int) -> SegmentHeader | None:
         path = self._disk.path(segment_name(number))
         try:
-            with closing(self._disk.open(segment_name(number))) as file:
-                header = parse_segment_header(file.read(0, SEGMENT_HEADER_BYTES))
+            header = read_header(self._disk, segment_name(number))
         except (BadHeader, OSError) as error:
             self.damage.append(f"{path}: {error}")
             return None
@@ -312,13 +309,3 @@ def _records(scan: Scan) -> Iterator[tuple[int, Stored | None]]:
             yield sequence, None
             if not scan.skip():
                 return
-
-
-def _index_path(directory: Path) -> Path:
-    """Where the index is, or would be after what a crash interrupted is finished."""
-    path = directory / INDEX_FOLDER
-    old = directory / f"{INDEX_FOLDER}.old"
-    if path.exists() or not old.exists():
-        return path
-    new = directory / f"{INDEX_FOLDER}.new"
-    return new if new.exists() else old

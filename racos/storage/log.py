@@ -35,7 +35,6 @@ from racos.storage.record import (
     OtherFormat,
     SegmentHeader,
     encode,
-    parse_segment_header,
 )
 from racos.storage.removed import REMOVED_NAME, Removed, Unreadable, read_removed
 from racos.storage.replay import Reader, Replayed
@@ -45,6 +44,7 @@ from racos.storage.segment import (
     LogError,
     Place,
     create_segment,
+    read_header,
     segment_name,
     segment_numbers,
 )
@@ -479,11 +479,8 @@ class Log:
 def _read_header(disk: Disk, number: int, member_id: int, cluster_id: int) -> SegmentHeader:
     """A segment's header, if it is ours; LogError otherwise."""
     name = segment_name(number)
-    file = disk.open(name)
-    data = file.read(0, SEGMENT_HEADER_BYTES)
-    file.close()
     try:
-        header = parse_segment_header(data)
+        header = read_header(disk, name)
     except OtherFormat as error:
         raise LogError(f"{disk.path(name)}: {error}") from None
     except BadHeader as error:

@@ -23,6 +23,7 @@ __all__ = [
     "Window",
     "create_segment",
     "first_header",
+    "read_header",
     "segment_name",
     "segment_numbers",
 ]
@@ -70,12 +71,18 @@ def segment_numbers(disk: Disk, removed: Removed) -> tuple[list[int], list[int]]
     return numbers, [number for number in found if number in removed]
 
 
+def read_header(disk: Disk, name: str) -> SegmentHeader:
+    """Raises BadHeader or OSError."""
+    with closing(disk.open(name)) as file:
+        return parse_segment_header(file.read(0, SEGMENT_HEADER_BYTES))
+
+
 def first_header(disk: Disk) -> SegmentHeader | None:
     """That of the oldest segment whose header can be read."""
     for name in sorted(disk.list()):
         if name.endswith(_SUFFIX):
-            with closing(disk.open(name)) as file, suppress(BadHeader):
-                return parse_segment_header(file.read(0, SEGMENT_HEADER_BYTES))
+            with suppress(BadHeader):
+                return read_header(disk, name)
     return None
 
 

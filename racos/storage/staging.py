@@ -12,11 +12,21 @@ from pathlib import Path
 from racos.storage.disk import OsDisk
 from racos.storage.index import MEMTABLE_BYTES, Index, erase
 
-__all__ = ["INDEX_FOLDER", "INDEX_FOLDERS", "IndexPlace"]
+__all__ = ["INDEX_FOLDER", "INDEX_FOLDERS", "IndexPlace", "index_path"]
 
 INDEX_FOLDER = "index"
 # It, and all that a crash may leave beside it.
 INDEX_FOLDERS = tuple(INDEX_FOLDER + suffix for suffix in ("", ".new", ".old", ".unusable"))
+
+
+def index_path(data_dir: Path) -> Path:
+    """Where the index is that a start would open, once it has seen to what a crash interrupted."""
+    path, new, old, unusable = (data_dir / name for name in INDEX_FOLDERS)
+    if unusable.exists():
+        return unusable
+    if path.exists() or not old.exists():
+        return path
+    return new if new.exists() else old
 
 
 class IndexPlace:

@@ -15,14 +15,12 @@ from racos.storage.disk import Disk
 from racos.storage.identity import Identity
 from racos.storage.mark import MARK_NAME, read_mark
 from racos.storage.record import (
-    SEGMENT_HEADER_BYTES,
     BadHeader,
     SegmentHeader,
-    parse_segment_header,
 )
 from racos.storage.removed import REMOVED_NAME, Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
-from racos.storage.segment import Damaged, segment_name
+from racos.storage.segment import Damaged, read_header, segment_name
 from racos.storage.vow import VOW_NAME, read_vow
 
 __all__ = ["Finding", "Survey"]
@@ -144,10 +142,8 @@ class Survey:
 
     def _header(self, number: int) -> SegmentHeader | None:
         """A segment's header, if the segment can be read with it."""
-        with closing(self._disk.open(segment_name(number))) as file:
-            data = file.read(0, SEGMENT_HEADER_BYTES)
         try:
-            header = parse_segment_header(data)
+            header = read_header(self._disk, segment_name(number))
         except BadHeader as error:
             means = "nothing in this segment can be read, and a start stops here"
             self._damage(number, 0, str(error), means)

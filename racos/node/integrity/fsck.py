@@ -36,7 +36,7 @@ from racos.storage.identity import DirectoryLock, Identity, IdentityError, read_
 from racos.storage.log import Place
 from racos.storage.scan import Scan, Stored
 from racos.storage.segment import segment_name
-from racos.storage.staging import INDEX_FOLDER
+from racos.storage.staging import index_path
 from racos.storage.survey import Finding, Survey
 
 __all__ = ["Checked", "NotChecked", "fsck"]
@@ -124,9 +124,11 @@ class _Check:
         survey = Survey(self._disk, owner, start, self._tell, self._record, self._read)
         survey.run()
         if failure is not None:
-            self._tell(Finding(str(self._index_path()), None, failure, self._replaced(survey)))
+            self._tell(
+                Finding(str(index_path(self._directory)), None, failure, self._replaced(survey))
+            )
         elif index is None:
-            path, means = str(self._index_path()), self._replaced(survey)
+            path, means = str(index_path(self._directory)), self._replaced(survey)
             self._tell(Finding(path, None, "there is no index", means, is_damage=means != _ANEW))
         else:
             with closing(index):
@@ -207,17 +209,9 @@ class _Check:
 
     # -- the index ---------------------------------------------------------------------------------
 
-    def _index_path(self) -> Path:
-        """Where the index is, or would be after what a crash interrupted is finished."""
-        path = self._directory / INDEX_FOLDER
-        other = [self._directory / f"{INDEX_FOLDER}.{name}" for name in ("new", "old")]
-        if path.exists() or not other[1].exists():
-            return path
-        return other[0] if other[0].exists() else other[1]
-
     def _open_index(self, owner: Identity | None) -> tuple[FrozenIndex | None, str | None]:
         """The index, or what is wrong with it; neither, if there is none."""
-        path = self._index_path()
+        path = index_path(self._directory)
         if not path.exists():
             return None, None
         try:
