@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from rocksdict import AccessType, Rdict
+from rocksdict import AccessType
 
 from racos.errors import ShelfError
 from racos.storage.ballast import NO_SPACE
@@ -21,11 +21,13 @@ from racos.storage.index import (
     entries_between,
     index_options,
     merge,
+    open_database,
     owner_of,
 )
 from racos.storage.longstep import COPIES, COPIES_END, Changes, unfinished
+from racos.storage.table_keys import table_keys
 
-__all__ = ["FrozenIndex", "thaw"]
+__all__ = ["DamagedIndex", "FrozenIndex", "thaw"]
 
 _NEVER_CHANGED = (".sst", ".blob")  # once they are written
 _WRITTEN = "rocksdict-config.json"  # by the library, whenever it opens a database
@@ -34,21 +36,21 @@ _WRITTEN = "rocksdict-config.json"  # by the library, whenever it opens a databa
 class FrozenIndex:
     """What the files of an index hold. Every block is checked when it is read."""
 
+    _IS_STRICT = True
+
     def __init__(self, directory: Path) -> None:
         """ShelfError if it cannot be opened, or a node has found it damaged. OSError if there is no
         room for temporary files, which says nothing about it."""
         self.directory = directory
         damaged = directory / DAMAGED
-        if damaged.exists():
+        if self._IS_STRICT and damaged.exists():
             raise ShelfError(f"{damaged}: a node found damage in it while it ran")
+        options = index_options()
+        options.set_paranoid_checks(self._IS_STRICT)
         self._links = Path(tempfile.mkdtemp(prefix="racos-fsck-"))
         try:
-            for path in directory.iterdir():
-                if path.name == _WRITTEN:
-                    _copy(path, self._links)
-                else:
-                    (self._links / path.name).symlink_to(path.absolute())
-            self._db = Rdict(str(self._links), index_options(), access_type=AccessType.read_only())
+            self._link()
+            self._db = open_database(self._links, options, AccessType.read_only())
         except Exception as error:  # the library has one type for all that goes wrong
             shutil.rmtree(self._links)
             if isinstance(error, OSError) and error.errno in NO_SPACE:
@@ -56,8 +58,13 @@ class FrozenIndex:
             raise ShelfError(f"{directory}: index cannot be opened: {self._text(error)}") from None
 
         self._ahead: Changes = {}  # of a long step that a start would finish
-        for piece in unfinished(self._stored(COPIES, COPIES_END)):
-            self._ahead.update(piece)
+        try:
+            if self._IS_STRICT or self.get(COPIES) is not None:
+                for piece in unfinished(self._stored(COPIES, COPIES_END)):
+                    self._ahead.update(piece)
+        except ShelfError:
+            self.close()
+            raise
         self._sorted = sorted(self._ahead.items())
 
     def get(self, key: bytes) -> bytes | None:
@@ -92,8 +99,44 @@ class FrozenIndex:
         self._db.close()
         shutil.rmtree(self._links)
 
+    def _link(self) -> None:
+        for path in self.directory.iterdir():
+            if path.name == _WRITTEN:
+                _copy(path, self._links)
+            else:
+                (self._links / path.name).symlink_to(path.absolute())
+
     def _text(self, error: Exception) -> str:
         return str(error).replace(str(self._links), str(self.directory))
+
+
+class DamagedIndex(FrozenIndex):
+    """Opens though files are bad or missing, if their list is sound. Reads that need them fail."""
+
+    _IS_STRICT = False
+
+    def names(self) -> Iterator[bytes]:
+        """Keys to ask for: in no order, some more than once, and some that are not there."""
+        yield from self._ahead
+        for path in sorted(self.directory.glob("*.sst")):
+            yield from table_keys(path)
+
+    def is_readable(self, start: bytes, end: bytes) -> bool:
+        try:
+            for _ in self.scan(start, end):
+                pass
+        except ShelfError:
+            return False
+        return True
+
+    def _link(self) -> None:
+        """CURRENT only names the list of files, and can be done without."""
+        super()._link()
+        manifests = list(self.directory.glob("MANIFEST-*"))
+        if len(manifests) == 1:
+            current = self._links / "CURRENT"
+            current.unlink(missing_ok=True)  # a link: the original would be written to
+            current.write_text(f"{manifests[0].name}\n")
 
 
 def thaw(directory: Path, target: Path) -> None:

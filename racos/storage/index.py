@@ -31,6 +31,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn, TypeAlias
 
 from rocksdict import (
+    AccessType,
     BlockBasedOptions,
     Cache,
     DBCompressionType,
@@ -53,6 +54,7 @@ from racos.storage.longstep import (
     pieces_of,
     unfinished,
 )
+from racos.storage.manifest import check_manifest
 from racos.storage.seeks import TOO_MANY_MARKS, Lasts, lasts_of, stems_among, stems_of, values_of
 
 __all__ = [
@@ -66,6 +68,7 @@ __all__ = [
     "may_pass",
     "means_damage",
     "merge",
+    "open_database",
     "owner_of",
 ]
 
@@ -633,10 +636,18 @@ def _open(directory: Path, memtable_bytes: int) -> Rdict:
         raise ShelfError(f"{directory}: index cannot be opened: {current}: {_GONE}")
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        return Rdict(str(directory), index_options(memtable_bytes))
+        return open_database(directory, index_options(memtable_bytes), AccessType.read_write())
     except Exception as error:  # the library has one type for all that goes wrong
         kind = ShelfFull if "No space left on device" in str(error) else ShelfError
         raise kind(f"{directory}: index cannot be opened: {error}") from None
+
+
+def open_database(directory: Path, options: Options, access: AccessType) -> Rdict:
+    """Raises what the library does, or ShelfError."""
+    check_manifest(directory)
+    # Unless the column family is named, the library gives one that exists what it can read back of
+    # the last run's options: no Bloom filter, and a cache of 8 MiB.
+    return Rdict(str(directory), options, {"default": options}, access)
 
 
 def index_options(memtable_bytes: int = MEMTABLE_BYTES) -> Options:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import contextlib
 import errno
 import random
+import re
 import shutil
+import subprocess
+import sys
 import tracemalloc
 from collections.abc import Iterator
 from itertools import zip_longest
@@ -20,7 +23,7 @@ from racos.mvcc.store import Store
 from racos.storage import index as index_module
 from racos.storage import longstep
 from racos.storage.frozen import FrozenIndex, thaw
-from racos.storage.index import Index, erase
+from racos.storage.index import Index, erase, means_damage
 
 
 @pytest.fixture
@@ -489,6 +492,50 @@ def test_damaged_books_are_named(tmp_path: Path, name: str) -> None:
     victim.write_bytes(data)
     with pytest.raises(ShelfError):
         read_everything(tmp_path / "index")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("opens", ["Index(path, member_id=1, cluster_id=2)", "FrozenIndex(path)"])
+def test_a_wrong_kind_of_record_in_its_books_does_not_hang(tmp_path, opens):
+    filled(tmp_path)
+    (victim,) = tmp_path.glob("MANIFEST*")
+    data = bytearray(victim.read_bytes())
+    second = 7 + int.from_bytes(data[4:6], "little")
+    data[second + 6] ^= 4
+    victim.write_bytes(data)
+    program = (  # in a process of its own: nothing could end it in this one
+        "from racos.storage.index import Index; from racos.storage.frozen import FrozenIndex;"
+        f"import pathlib, sys; path = pathlib.Path(sys.argv[1]); {opens}"
+    )
+    command = [sys.executable, "-c", program, tmp_path]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+    line = ended.stderr.splitlines()[-1]
+    assert means_damage(line)
+    assert str(victim) in line
+
+
+def test_it_is_opened_again_with_the_options_of_a_new_one(tmp_path):
+    def in_effect(name, **sizes):
+        Index(tmp_path / name, member_id=1, cluster_id=2, **sizes).close()
+        told = re.sub(r"0x\w+", "", (tmp_path / name / "LOG").read_text())
+        return set(re.findall(r"(?m)(?:Options\.|^ +)(\w+) ?: (.*)", told))
+
+    new = in_effect("new")
+    assert {("filter_policy", "bloomfilter"), ("capacity", str(32 << 20))} < new
+    assert in_effect("old", memtable_bytes=1 << 20) != new
+    assert in_effect("old") == new
+
+
+def test_books_of_many_blocks_open_also_with_an_unfinished_write(tmp_path):
+    key = b"\x05" * 50_000  # the books name the first key of each file
+    with contextlib.closing(open_index(tmp_path)) as index:
+        index.put(key, b"v")
+        index.commit()
+        index.durable(0)
+    (books,) = tmp_path.glob("MANIFEST*")
+    books.write_bytes(books.read_bytes() + bytes(512) + key[:512])
+    with contextlib.closing(open_index(tmp_path)) as index:
+        assert index.get(key) == b"v"
 
 
 def test_an_index_found_damaged_is_not_trusted_again_until_it_is_erased(tmp_path: Path) -> None:
