@@ -13,6 +13,7 @@ from .interruption import interruptible
 from .spec import ClusterError
 
 if TYPE_CHECKING:
+    from racos.salvage.remains import Remains
     from racos.salvage.salvage import Salvaged
 
 _PATIENCE = 1.0  # seconds before, and between, lines about the progress
@@ -65,11 +66,12 @@ def describe(found: Salvaged) -> list[str]:
     lines = []
     for source in found.sources:
         when = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(source.written_at))
-        lines.append(f"{source.directory}: member {source.name}, last written {when}")
+        log = f"last written {when}" if source.written_at else "without a log"
+        lines.append(f"{source.directory}: member {source.name}, {log}")
         lines += [f"damaged: {each}" for each in source.damage]
-    if found.is_complete:
+    if found.is_complete and found.is_whole:
         lines.append("these members have every write that was acknowledged")
-    else:
+    elif not found.is_complete and found.members > 1:
         lines.append(
             f"too few of {found.members} members to be sure: what the others acknowledged while "
             "these were away, or behind, is not here"
@@ -78,7 +80,21 @@ def describe(found: Salvaged) -> list[str]:
         lines.append(
             f"taken, as they may have been acknowledged: the last writes ({found.guessed} batches)"
         )
-    return lines + _losses(found)
+    return lines + (_of_index(found.remains) if found.remains else []) + _losses(found)
+
+
+def _of_index(remains: Remains) -> list[str]:
+    lines = ["lost: the history, as the index is damaged and the logs cannot replace it"]
+    if remains.lacks_keys:
+        lines.append(
+            "lost: keys of that index, maybe more than are named here; the last transactions may "
+            "have come out otherwise without them"
+        )
+    else:
+        lines.append("all present keys of that index could be read")
+    if remains.lacks_rest:
+        lines.append("unsure: leases, alarms, users or roles of that index may be missing")
+    return lines
 
 
 def _losses(found: Salvaged) -> list[str]:

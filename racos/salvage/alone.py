@@ -95,6 +95,8 @@ def _check(config: NodeConfig, found: Salvaged) -> None:
     """Raise BackupError unless all that the member should have is there."""
     if not found.has_state:
         why = "this member began anew, and had taken nothing from the others yet"
+    elif found.remains:
+        why = "its index is damaged, and its log cannot replace it"
     elif found.lost_keys:
         why = f"the values of {found.lost_keys} keys need parts that other members had"
     elif found.cut_logs:

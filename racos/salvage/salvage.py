@@ -24,10 +24,12 @@ from racos.mvcc.command import CodedValue, KeyValue
 from racos.mvcc.view import View
 from racos.node.disk.datadir import LOG_FOLDER, aside
 from racos.node.settings.identity import recall
+from racos.salvage.remains import Remains
 from racos.salvage.state import State, common_generations
 from racos.salvage.survivor import BadIndex, Progress, Survivor
 from racos.salvage.values import Values
 from racos.storage.identity import DirectoryLock, Identity, IdentityError
+from racos.storage.staging import index_path
 from racos.whole_file import PRIVATE, is_special, whole_file
 
 __all__ = ["NotSalvaged", "Salvaged", "Source", "salvage"]
@@ -40,12 +42,20 @@ class NotSalvaged(Exception):
     """Nothing can be made of these directories; one line says why."""
 
 
+class _Behind(Exception):
+    """The logs do not lead as far as the damaged index of this one was: begin again with that."""
+
+    def __init__(self, survivor: Survivor) -> None:
+        super().__init__()
+        self.survivor = survivor
+
+
 class Source(NamedTuple):
     """One directory that was read."""
 
     directory: Path
     name: str  # of its member
-    written_at: float  # when its log was written last, in seconds since 1970
+    written_at: float  # when its log was written last, in seconds since 1970; 0: it has none
     damage: Sequence[str]  # a line each
 
 
@@ -68,12 +78,13 @@ class Salvaged(NamedTuple):
     named: Sequence[bytes]  # the first of them
     size: int | None  # bytes of the backup; None: none was written, because of what is lost
     cut_logs: Sequence[str] = ()  # members whose last records are lost, and may be in no other log
+    remains: Remains | None = None  # the state is what a damaged index had left
 
     @property
     def is_whole(self) -> bool:
         """Whether nothing is known to be lost."""
         lost = self.lost_values or self.lost_batches or self.lost_writes or self.cut_logs
-        return self.has_state and not (lost or self.gaps or self.is_cut)
+        return self.has_state and not (lost or self.gaps or self.is_cut or self.remains)
 
 
 def salvage(
@@ -97,26 +108,47 @@ def salvage(
             if not is_locked and (lock := _lock(directory)) is not None:
                 stack.enter_context(lock)
             for place in (directory, *aside(directory)):
-                if (place / LOG_FOLDER).is_dir():
+                if (place / LOG_FOLDER).is_dir() or index_path(place).is_dir():
                     survivors.append(Survivor(place, identity, is_aside=place != directory))
                     stack.callback(survivors[-1].close)
         if not survivors:
-            raise NotSalvaged("none of these directories has a log")
+            raise NotSalvaged("none of these directories has a log or an index")
         # It is removed unasked, so it has a name that nobody gives to a copy of their data.
         scratch = target.with_name(f"{target.name}.racos-scratch")
-        shutil.rmtree(scratch, ignore_errors=True)  # of an attempt that did not end
         stack.callback(shutil.rmtree, scratch, ignore_errors=True)
-        while True:
-            base = _newest(survivors)
-            try:
-                return _Run(survivors, base, scratch, target, progress).run(accept_loss)
-            except BadIndex as error:
-                error.survivor.condemn(str(error))
-            except (Corrupt, ShelfError) as error:
-                if base is None or isinstance(error, ShelfFull):
-                    raise NotSalvaged(str(error)) from None
-                base.condemn(f"{base.index_path}: {error}")
-            shutil.rmtree(scratch, ignore_errors=True)
+        return _attempts(survivors, scratch, target, progress, accept_loss)
+
+
+def _attempts(
+    survivors: Sequence[Survivor],
+    scratch: Path,
+    target: Path,
+    progress: Progress,
+    accept_loss: bool,
+) -> Salvaged:
+    """With one index after the other; what is left of a damaged one is the last resort."""
+    base = _newest(survivors)
+    while True:
+        shutil.rmtree(scratch, ignore_errors=True)  # of an attempt that did not end
+        try:
+            return _Run(survivors, base, scratch, target, progress).run(accept_loss)
+        except _Behind as behind:
+            base = behind.survivor
+            continue
+        except BadIndex as error:
+            error.survivor.condemn(str(error))
+        except (Corrupt, ShelfError) as error:
+            if base is None or isinstance(error, ShelfFull):
+                raise NotSalvaged(str(error)) from None
+            # The copy will be gone, and its files are those of the index.
+            why = str(error).replace(str(scratch), str(base.index_path))
+            why = f"{base.index_path}: {why.removeprefix(f'{base.index_path}: ')}"
+            if base.remains is None:
+                base.condemn(why)
+            else:
+                base.damage.append(why)
+                base.drop_remains()
+        base = _newest(survivors)
 
 
 def _identities(directories: Sequence[Path]) -> Iterator[tuple[Path, Identity]]:
@@ -179,7 +211,7 @@ class _Run:
             else:
                 survivor.ignore("the index is lost that tells how many members voted when")
         self._base = survivors[0] if base is None else base
-        self._state = State(base, survivors, self._values, self._generations, scratch)
+        self._state = State(base, survivors, self._values, self._generations, scratch, progress)
         # Of versions: round, lane and index of their values.
         self._lost: set[tuple[int, int, int]] = set()
         self._lost_keys = 0
@@ -189,6 +221,11 @@ class _Run:
     def run(self, accept_loss: bool) -> Salvaged:
         with closing(self._state) as state:
             state.catch_up(is_complete=self._is_complete)
+            ahead = [each for each in self._survivors if each.position > state.proven]
+            if damaged := [each for each in ahead if each.remains is not None]:
+                raise _Behind(max(damaged, key=attrgetter("position")))
+            state.is_cut |= any(each.position > state.position for each in ahead)
+            self._count_unreadable()
             with closing(state.store.view()) as view:
                 self._check(view)
             found = self._found()
@@ -236,7 +273,17 @@ class _Run:
             named=tuple(self._named),
             size=None,
             cut_logs=() if self._is_complete else tuple(each.identity.name for each in cut),
+            remains=state.remains,
         )
+
+    def _count_unreadable(self) -> None:
+        """Keys that a damaged index names without their values, unless they were put since."""
+        remains, store = self._state.remains, self._state.store
+        if remains is not None:
+            lost = [key for key in remains.unreadable if store.present([key]) == [None]]
+            self._keys += len(lost)
+            self._lost_keys += len(lost)
+            self._named += lost[:NAMED_MAX]
 
     def _check(self, view: View) -> None:
         """Rebuild every large value once, to know what is lost before anything is written."""

@@ -15,7 +15,8 @@ from racos.mvcc.compared import Compared
 from racos.mvcc.errors import StoreError
 from racos.mvcc.store import Store
 from racos.node.requests.batch_codec import coded_values, decode, unpack
-from racos.salvage.survivor import Survivor
+from racos.salvage.remains import Remains, copy_remains
+from racos.salvage.survivor import Progress, Survivor
 from racos.salvage.values import Values
 from racos.salvage.votes import Slot, taken
 from racos.storage.frozen import thaw
@@ -29,7 +30,7 @@ _BATCHES_PER_STEP: Final = 64  # applied between two steps of the index
 class State:
     """The store at the newest position. `base` is whose index it begins with; None: with nothing.
 
-    Its files are in `scratch`, which is made, and is to be removed when this is closed.
+    Its files are in `scratch`, which is made, and is removed when this is closed.
     """
 
     def __init__(
@@ -39,18 +40,27 @@ class State:
         values: Values,
         generations: Generations,
         scratch: Path,
+        progress: Progress,
     ) -> None:
         """ShelfError if the index of `base` cannot be used."""
         ids = survivors[0].identity if base is None else base.identity
-        if base is not None:
+        if base is not None and base.remains is None:
             thaw(base.index_path, scratch)
         self._index = Index(scratch, member_id=ids.member_id, cluster_id=ids.cluster_id)
         self._survivors = survivors
         self._values = values
         self._generations = generations
         self._steps = 0
-        self.store = Store(self._index)
+        self.remains: Remains | None = None  # if it began with a damaged index
+        try:
+            if base is not None and base.remains is not None:
+                self.remains = copy_remains(base.remains, self._index, progress)
+            self.store = Store(self._index)
+        except BaseException:
+            self.close()  # the next attempt needs its lock
+            raise
         self.position = 0 if base is None else base.position
+        self.proven = self.position  # below it, no batch is missing or guessed
         self.guessed = 0  # batches taken that no log knows as decided
         self.lost_batches = 0  # decided ones that cannot be read
         self.lost_writes = 0  # that compare a value which is lost
@@ -73,6 +83,8 @@ class State:
                 if position >= self.position:
                     self._apply_decided(position)
             self.position = max(self.position, record.end)
+            if not (self.gaps or self.lost_batches):
+                self.proven = self.position
         else:
             self._guess(None, is_complete=is_complete and not self.regroups)
         self._step()
@@ -96,7 +108,7 @@ class State:
             self.position += 1
 
     def close(self) -> None:
-        self._index.close()
+        self._index.discard()
 
     def _undecided(self, end: int | None, is_complete: bool) -> dict[Slot, bytes]:
         """What the logs have of these slots. Logs that have all acknowledged batches have enough of

@@ -11,7 +11,6 @@ import struct
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from itertools import zip_longest
 from pathlib import Path
 from typing import Final
@@ -28,10 +27,12 @@ from racos.node.log import entries, records
 from racos.node.log.checkpoint import read_applied
 from racos.node.log.entries import Entry
 from racos.node.log.retention import read_start
-from racos.storage.disk import File, ReadOnlyDisk
-from racos.storage.frozen import FrozenIndex
+from racos.salvage.holes import Holes
+from racos.storage.disk import Disk, File, ReadOnlyDisk
+from racos.storage.frozen import DamagedIndex, FrozenIndex
 from racos.storage.identity import Identity
 from racos.storage.mark import read_mark
+from racos.storage.memdisk import MemDisk
 from racos.storage.record import (
     BadHeader,
     SegmentHeader,
@@ -58,34 +59,22 @@ class BadIndex(Exception):
         self.survivor = survivor
 
 
-@dataclass(slots=True)
-class _Holes:
-    """Records of a log that cannot be read, by their sequence; 0: there is none."""
-
-    durable: int  # records up to there were synced, and so promised
-    first: int = 0
-    at_end: int = 0  # the first behind the last record of what was applied
-
-    def add(self, sequence: int) -> None:
-        self.first = self.first or sequence
-        self.at_end = self.at_end or sequence
-
-
 class Survivor:
     """One directory. `read` it before anything else is asked but what its index says."""
 
     def __init__(self, directory: Path, identity: Identity, *, is_aside: bool = False) -> None:
-        """`is_aside`: it was put aside as damaged, and the member went on without it. OSError if
-        there is no log."""
+        """`is_aside`: it was put aside as damaged, and the member went on without it."""
         self.directory = directory
         self.is_aside = is_aside
         self.identity = identity
-        self._disk = ReadOnlyDisk(directory / LOG_FOLDER)
+        self._folder = directory / LOG_FOLDER
+        self._disk: Disk = ReadOnlyDisk(self._folder) if self._folder.is_dir() else MemDisk()
         self._files: OrderedDict[int, File] = OrderedDict()
         self.index: FrozenIndex | None = None
+        self.remains: DamagedIndex | None = None  # in its place, once it is condemned
         self.index_path = index_path(directory)
         self.damage: list[str] = []  # a line each, for the operator
-        self.position = 0  # below it, the index has everything applied
+        self.position = 0  # below it, the index has everything applied, or had
         self._rests_on = 0  # the log's record that the index needs
         self._start = 1  # the segment from which on a start reads
         self.generations: Generations | None = None  # if their number ever changed
@@ -101,6 +90,7 @@ class Survivor:
         self.batches: dict[int, Entry] = {}
         self.applied: list[AppliedRecord] = []
         self.votes: list[VoteRecord] = []
+        self._wanted = 0  # the position from which on these are kept
         self.has_lost_records = False
         self.has_lost_end = False  # no later record says which writes were among the lost ones
 
@@ -118,7 +108,17 @@ class Survivor:
         if self.index is not None:
             self.index.close()
             self.index = None
-        self.position, self._start = 0, 1
+        try:
+            self.remains = DamagedIndex(self.index_path)
+            self._look_at(self.remains)
+        except (ShelfError, *_UNREADABLE):
+            self.drop_remains()
+        self._start = 1
+
+    def drop_remains(self) -> None:
+        if self.remains is not None:
+            self.remains.close()
+            self.remains = None
 
     @property
     def founding(self) -> Quorum:
@@ -136,7 +136,7 @@ class Survivor:
 
     @property
     def written_at(self) -> float:
-        """When the log was written last, by the clock of its machine."""
+        """When the log was written last, by the clock of its machine; 0: never."""
         times = [0.0]
         for number in self._numbers():
             with suppress(OSError):
@@ -146,6 +146,7 @@ class Survivor:
     def close(self) -> None:
         if self.index is not None:
             self.index.close()
+        self.drop_remains()
         for file in self._files.values():
             file.close()
 
@@ -154,57 +155,63 @@ class Survivor:
     def read(self, generations: Generations, position: int, progress: Progress) -> None:
         """Read what a start would read. Of what was agreed on, only slots from `position` on are of
         interest."""
+        if not self._folder.is_dir():
+            self.ignore("it is missing")
+            return
         self.batches, self.applied, self.votes = {}, [], []
+        self._wanted, removed = position, self._removed()
         numbers = [number for number in self._numbers() if number >= self._start]
         headers = [self._header(number) for number in numbers]
         known = [header for header in headers if header is not None]
         self.has_lost_records = len(known) < len(headers)
-        holes = _Holes(max(read_mark(self._disk), self._rests_on))
+        holes = Holes(max(read_mark(self._disk), self._rests_on), position)
         if not known or known[0].number != self._start:
-            holes.at_end = 1
+            (holes.note_removed if self._start in removed else holes.add)(1)
         for header, following in zip_longest(known, known[1:]):
             path = self._disk.path(segment_name(header.number))
             is_followed = following is not None and following.number == header.number + 1
             last = following.first_sequence - 1 if is_followed else None
             holes.durable = max(holes.durable, header.first_sequence - 1)
             try:
-                for stored in self._sound_records(header, last, holes):
-                    self._note(stored, generations, position)
+                end = self._read_segment(header, last, holes, generations)
+                if not is_followed:
+                    (holes.note_removed if header.number + 1 in removed else holes.add)(end)
             except OSError as error:
                 self.damage.append(f"{path}: {error.strerror or error}")
                 self.has_lost_records = True
-                holes.at_end = holes.at_end or header.first_sequence
+                holes.add(header.first_sequence)
             progress(f"has read {path}")
-        if holes.durable and self._start not in numbers and self._start not in self._removed():
+        if holes.durable and self._start not in numbers and self._start not in removed:
             self.damage.append(f"{self._disk.path(segment_name(self._start))}: is missing")
             self.has_lost_records = True
-        if 0 < holes.first <= holes.durable:
-            self.damage.append(f"{self._disk.path('')}: record {holes.first} cannot be read")
+        elif 0 < holes.first <= holes.durable:
+            self.damage.append(f"{self._folder}: record {holes.first} cannot be read")
             self.has_lost_records = True
-        self.has_lost_end = 0 < holes.at_end <= holes.durable or headers[-1:] == [None]
+        self.has_lost_end = holes.hide_writes or headers[-1:] == [None]
         self.has_lost_records |= self.has_lost_end
 
-    def _sound_records(
-        self, header: SegmentHeader, last: int | None, holes: _Holes
-    ) -> Iterator[Stored]:
-        """Of a segment, which ends with the record `last` if that is known."""
+    def _read_segment(
+        self, header: SegmentHeader, last: int | None, holes: Holes, generations: Generations
+    ) -> int:
+        """It ends with the record `last`, if that is known. The sequence behind what was read."""
         with closing(Scan(self._disk.open(segment_name(header.number)), header, last)) as scan:
-            for sequence, stored in _records(scan):
+            for sequence, stored in _records(scan, holes):
                 if stored is None:
                     holes.add(sequence)
-                    continue
-                holes.durable = max(holes.durable, stored.head.durable)
-                if stored.kind == records.Kind.APPLIED:
-                    holes.at_end = 0
-                yield stored
-            if last is None:
-                holes.add(scan.sequence)
+                elif scan.intact(stored):
+                    holes.durable = max(holes.durable, stored.head.durable)
+                    self._note(stored, holes, generations)
+                elif stored.kind == records.Kind.PAY:
+                    holes.add(sequence, position=_position_named(stored, generations))
+                else:
+                    holes.add(sequence, may_be_batch=False)
+            return scan.sequence
 
     def ignore(self, why: str) -> None:
         """Use nothing of the log that the index does not name."""
         self.batches, self.applied, self.votes = {}, [], []
         self.has_lost_records = self.has_lost_end = True
-        self.damage.append(f"{self._disk.path('')} is not used: {why}")
+        self.damage.append(f"{self._folder} is not used: {why}")
 
     def _removed(self) -> Removed:
         try:
@@ -235,14 +242,17 @@ class Survivor:
             return None
         return header
 
-    def _note(self, stored: Stored, generations: Generations, position: int) -> None:
+    def _note(self, stored: Stored, holes: Holes, generations: Generations) -> None:
         try:
             record, values = records.decode(stored.kind, stored.header)
         except _UNREADABLE as error:
-            self.damage.append(f"{self._disk.path('')}: record {stored.head.sequence}: {error}")
+            self.damage.append(f"{self._folder}: record {stored.head.sequence}: {error}")
+            holes.add(stored.head.sequence)
             return
         if isinstance(record, PayRecord):
             where = generations.position(record.round, record.lane)
+            if stored.kind == records.Kind.PAY:
+                holes.note_batch(where)
             descriptor = stored.blob_places[0]
             entry = self.batches.setdefault(where, Entry(descriptor, coded=record.payload.coded))
             entry.descriptor = descriptor
@@ -250,11 +260,12 @@ class Survivor:
                 entry.fragments.update(entries.joined(record.held, stored.blob_places, values))
             return
         if isinstance(record, AppliedRecord):
-            if record.end > position:
+            holes.note_applied(record, self.batches)
+            if record.end > self._wanted:
                 self.applied.append(record)
         elif isinstance(record, VoteRecord):
             last = generations.position(record.last, record.lane)
-            self.votes += [record] if last >= position else []
+            self.votes += [record] if last >= self._wanted else []
 
     # -- parts of batches --------------------------------------------------------------------------
 
@@ -296,16 +307,30 @@ class Survivor:
         return file.read(place.offset, place.length)
 
 
-def _records(scan: Scan) -> Iterator[tuple[int, Stored | None]]:
-    """The records by their sequence; None where one, or several, are not what was written."""
+def _position_named(damaged: Stored, generations: Generations) -> int:
+    """By the record of a batch, for what that is worth; -1: none."""
+    with suppress(*_UNREADABLE):
+        record, _ = records.decode(damaged.kind, damaged.header)
+        if isinstance(record, PayRecord):
+            return generations.position(record.round, record.lane)
+    return -1
+
+
+def _records(scan: Scan, holes: Holes) -> Iterator[tuple[int, Stored | None]]:
+    """The records by their sequence; None where the head of one, or of several, is damaged."""
     while True:
         sequence = scan.sequence
         stored = scan.next()
         if stored is not None:
-            yield sequence, stored if scan.intact(stored) else None
-        elif scan.ended:
+            yield sequence, stored
+        elif scan.ended and not _goes_on(scan, holes.durable):
             return
         else:
             yield sequence, None
             if not scan.skip():
                 return
+
+
+def _goes_on(scan: Scan, durable: int) -> bool:
+    """Whether the zeros here are a lost sector: not the end, nor part of an unfinished write."""
+    return any(scan.sequence <= max(durable, head.durable) for _, head in scan.heads())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
+import re
 import shutil
 from contextlib import closing
 from pathlib import Path
@@ -12,24 +13,27 @@ import pytest
 
 from cluster.salvage import describe
 from racos.backup.source import Source
-from racos.core.messages import AppliedRecord
+from racos.core.messages import AppliedRecord, PayRecord, ReserveRecord
+from racos.erasure.codec import Codec
 from racos.mvcc.auth.commands import RoleGrant
 from racos.mvcc.command import Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.swaps import guarded
 from racos.node.log.records import Kind, encode
+from racos.node.requests.batch_codec import BatchEncoder
 from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
 from racos.storage.disk import OsDisk
 from racos.storage.frozen import thaw
 from racos.storage.identity import DirectoryLock, Member, check_or_create
 from racos.storage.log import Log
 from racos.storage.mark import MARK_NAME
-from racos.storage.record import SEGMENT_HEADER_BYTES, parse_segment_header
+from racos.storage.memdisk import MemDisk
+from racos.storage.record import HEAD_BYTES, MAGIC, SEGMENT_HEADER_BYTES, parse_segment_header
 from racos.storage.scan import Scan
 from racos.storage.segment import segment_name
 from racos.storage.vow import Written, write_vow
 from tests.node.cluster import Cluster
 from tests.node.test_accounts import SETUP, by
-from tests.salvage.test_schedules import keep
+from tests.salvage.test_schedules import CLUSTER, keep
 from tests.storage.test_log import commit
 
 KEYS = [b"k%d" % number for number in range(8)]
@@ -263,8 +267,8 @@ def test_a_log_without_its_end_is_a_loss_unless_enough_others_are_whole(small, h
 @pytest.mark.parametrize("is_removed", [True, False])
 def test_a_log_without_its_beginning_counts_if_that_was_removed(small, is_removed) -> None:
     follow(small[0] / "log" / segment_name(1), AppliedRecord(1, 2, ()), is_removed=is_removed)
-    found, keys = run(*small[:2])
-    assert (found.is_complete, keys) == (is_removed, set(KEYS))
+    found, keys = run(*small[:2], accept_loss=True)
+    assert (found.is_complete, found.is_whole, keys) == (is_removed, is_removed, set(KEYS))
 
 
 def test_an_unfinished_write_is_no_loss(small: list[Path]) -> None:
@@ -289,3 +293,103 @@ def test_an_end_that_the_disk_does_not_give_is_a_loss(small, monkeypatch) -> Non
     monkeypatch.setattr(Scan, "intact", intact)
     found, _ = run(small[0])
     assert (found.cut_logs, found.size) == (("n0",), None)
+
+
+def put(round_: int, lane: int = 0) -> PayRecord:
+    payload = BatchEncoder(Codec(2, 3), 64).prepare([Put(KEYS[round_], b"v")]).payload
+    return PayRecord(lane, round_, payload, 0, says_one=True)
+
+
+def applied(round_: int) -> AppliedRecord:
+    return AppliedRecord(3 * round_, 3 * round_ + 3, (3 * round_,))
+
+
+def logged(tmp_path: Path, *written, lane: int = 0) -> Path:
+    """The directory of one of three members, with these records, each synced by itself."""
+    disk = MemDisk()
+    with closing(Log.open(disk, member_id=lane + 1, cluster_id=CLUSTER)) as log:
+        list(log.replay())
+        for record in written:
+            log.append(*encode(record))
+            commit(log)
+    return keep(disk, lane, 3, tmp_path / f"n{lane}")
+
+
+def spoil(directory: Path, number: int, part: str) -> None:
+    """Of the record at that place in the log."""
+    path = directory / "log" / segment_name(1)
+    data = bytearray(path.read_bytes())
+    start, end = [each.start() for each in re.finditer(MAGIC, data)][number : number + 2]
+    if part == "all":
+        data[start:end] = bytes(end - start)
+    else:
+        data[{"head": start, "header": start + HEAD_BYTES, "value": end - 1}[part]] ^= 0xFF
+    path.write_bytes(data)
+
+
+PARTS = ["head", "header", "value", "all"]
+
+
+@pytest.mark.parametrize("part", PARTS)
+def test_a_batch_above_all_that_is_applied_is_a_loss(tmp_path, part) -> None:
+    member = logged(tmp_path, put(0), put(1), applied(0))
+    spoil(member, 1, part)
+    found, _ = run(member)
+    assert (found.cut_logs, found.size) == (("n0",), None)
+
+
+def test_so_is_one_that_an_earlier_batch_of_another_lane_follows(tmp_path) -> None:
+    member = logged(tmp_path, put(1, lane=2), put(0), applied(0))
+    spoil(member, 0, "value")
+    assert run(member)[0].cut_logs == ("n0",)
+
+
+@pytest.mark.parametrize(("number", "part"), [*((0, part) for part in PARTS), (2, "value")])
+def test_an_applied_batch_that_another_log_has_is_no_loss(tmp_path, number, part) -> None:
+    written = put(0), applied(0), put(1), applied(1)
+    members = [logged(tmp_path, *written, lane=lane) for lane in range(2)]
+    spoil(members[0], number, part)
+    found, keys = run(*members)
+    assert (found.is_whole, keys) == (True, set(KEYS[:2]))
+
+
+def test_neither_is_a_record_that_was_no_batch(tmp_path) -> None:
+    member = logged(tmp_path, put(0), ReserveRecord(9), applied(0))
+    spoil(member, 1, "header")
+    assert run(member)[0].is_whole
+
+
+def test_zeros_before_synced_records_are_not_the_end_of_the_log(tmp_path) -> None:
+    member = logged(tmp_path, put(0), applied(0), put(1), applied(1), put(2), applied(2))
+    spoil(member, 2, "all")
+    (member / "log" / MARK_NAME).unlink(missing_ok=True)
+    found, keys = run(member, accept_loss=True)
+    assert (found.lost_batches, keys) == (1, {KEYS[0], KEYS[2]})
+
+
+def test_zeros_within_the_last_write_are(tmp_path) -> None:
+    member = logged(tmp_path, put(0), applied(0))
+    with closing(Log.open(OsDisk(member / "log"), member_id=1, cluster_id=CLUSTER)) as log:
+        list(log.replay())
+        for record in (put(1), applied(1)):
+            log.append(*encode(record))
+        commit(log)
+    spoil(member, 2, "all")
+    (member / "log" / MARK_NAME).unlink(missing_ok=True)
+    found, keys = run(member)
+    assert (found.is_whole, keys) == (True, {KEYS[0]})
+
+
+def test_a_segment_that_was_removed_between_two_others_is_no_damage(tmp_path) -> None:
+    member = logged(tmp_path, put(0), applied(0))
+    with closing(Log.open(OsDisk(member / "log"), member_id=1, cluster_id=CLUSTER)) as log:
+        list(log.replay())
+        for record in (ReserveRecord(9), AppliedRecord(3, 6, ())):
+            log.end_segment()
+            log.append(*encode(record))
+            commit(log)
+        log.remove([2])
+        commit(log)
+    found, _ = run(member)
+    assert found.is_whole
+    assert found.sources[0].damage == (f"{member / 'index'}: there is no index",)
