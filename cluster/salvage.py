@@ -69,7 +69,7 @@ def describe(found: Salvaged) -> list[str]:
         log = f"last written {when}" if source.written_at else "without a log"
         lines.append(f"{source.directory}: member {source.name}, {log}")
         lines += [f"damaged: {each}" for each in source.damage]
-    if found.is_complete and found.is_whole:
+    if found.is_complete and not (found.remains or found.gaps or found.is_cut):
         lines.append("these members have every write that was acknowledged")
     elif not found.is_complete and found.members > 1:
         lines.append(

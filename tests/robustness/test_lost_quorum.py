@@ -158,6 +158,33 @@ def test_damage_in_one_directory_is_made_good_from_another(tmp_path: Path) -> No
         check(keys_in(tmp_path / "left.db"), writers)
 
 
+def test_a_bad_value_in_the_only_index_costs_one_key(tmp_path: Path) -> None:
+    """n2 took its state from n1, so its log never had these writes."""
+    values = {b"key%d" % number: b"value %d " % number * 200 for number in range(5)}
+    file = tmp_path / "left.db"
+    with LocalCluster(1, data_dir=tmp_path / "c") as cluster:
+        with channel(cluster.endpoint("n1")) as opened:
+            for key, data in values.items():
+                Client(opened).put(key=key, value=data)
+        add(cluster, 2, READY_TIMEOUT)
+        etcdctl(f"--endpoints={cluster.endpoint('n2')}", "put", "last", "word")
+        for name in cluster.names:
+            cluster.stop(name)
+        left = cluster.data_path("n2")
+        for path in left.glob("index/*.blob"):
+            path.write_bytes(path.read_bytes().replace(b"value 3", b"value 9"))
+        assert salvage([left], file).code == 1
+        ended = salvage([left], file, "--accept-loss")
+        assert ended.code == 3, ended
+        assert "lost: the values of 1 keys: key3\n" in ended.out
+    new = LocalCluster(1)
+    restore_into(new, file)
+    with new, channel(new.endpoint("n1")) as opened:
+        found = Client(opened).range(key=b"a", range_end=b"z").kvs
+    del values[b"key3"]
+    assert {kv.key: kv.value for kv in found} == values | {b"last": b"word"}
+
+
 def test_a_cluster_that_has_grown(tmp_path: Path) -> None:
     """Values are coded for one member, and for three."""
     with LocalCluster(1, data_dir=tmp_path / "c") as cluster:

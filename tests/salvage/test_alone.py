@@ -20,6 +20,8 @@ from racos.storage.identity import read_identity
 from racos.storage.survey import Finding
 from racos.storage.vow import Written, write_vow
 from tests.node.cluster import Cluster
+from tests.salvage.test_damage import logged
+from tests.salvage.test_remains import fill, mark
 from tests.salvage.test_schedules import keep
 
 KEYS = {b"k%d" % number: b"v%d" % number for number in range(5)}
@@ -110,3 +112,10 @@ def test_a_member_whose_log_has_lost_its_end_does_not_go_on_without_it(data: Pat
     with pytest.raises(BackupError, match=r"lacks its last records.*nothing was changed"):
         begin_alone(configure(data))
     assert len(read_identity(data).members) == 3
+
+
+def test_nor_does_one_with_what_is_left_of_its_index(tmp_path: Path) -> None:
+    data = fill(logged(tmp_path, lane=1), member_id=2)
+    mark(data)
+    with pytest.raises(BackupError, match=r"its index is damaged.*nothing was changed"):
+        begin_alone(configure(data))

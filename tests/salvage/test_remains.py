@@ -10,12 +10,14 @@ import pytest
 from cluster.salvage import describe
 from racos.backup.source import Source
 from racos.core.messages import AppliedRecord
+from racos.erasure.codec import Codec
 from racos.mvcc.auth.commands import RoleAdd
 from racos.mvcc.auth.encoding import SWITCH
-from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, Put, Txn
+from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, LeaseRevoke, Put, Txn
 from racos.mvcc.encoding import LIVE, SUMS, lease_key
 from racos.mvcc.store import Store
 from racos.node.log.checkpoint import write_applied
+from racos.node.requests.batch_codec import BatchEncoder
 from racos.salvage.salvage import salvage
 from racos.storage.index import DAMAGED, Index
 from racos.storage.longstep import pieces_of
@@ -149,6 +151,13 @@ def test_what_the_log_has_behind_the_index_is_applied(tmp_path):
     flip(member, value(0, 1))
     found, keys, _ = saved(member)
     assert (len(keys), keys[b"k0"].value, found.lost_keys) == (388, b"v", 0)
+
+
+def test_a_lease_that_ends_behind_the_index_takes_its_keys_along(tmp_path, present):
+    payload = BatchEncoder(Codec(2, 3), 64).prepare([LeaseRevoke(LEASE)]).payload
+    member = fill(logged(tmp_path, put(1)._replace(payload=payload), applied(1)))
+    mark(member)
+    assert saved(member)[1] == {key: kv for key, kv in present.items() if not kv.lease}
 
 
 def test_a_sound_index_is_preferred(member, present, tmp_path):
