@@ -107,7 +107,8 @@ class FrozenIndex:
                 (self._links / path.name).symlink_to(path.absolute())
 
     def _text(self, error: Exception) -> str:
-        return str(error).replace(str(self._links), str(self.directory))
+        line = " ".join(map(str.strip, str(error).splitlines()))
+        return line.replace(str(self._links), str(self.directory))
 
 
 class DamagedIndex(FrozenIndex):

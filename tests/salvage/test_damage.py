@@ -344,6 +344,12 @@ def test_so_is_one_that_an_earlier_batch_of_another_lane_follows(tmp_path) -> No
     assert run(member)[0].cut_logs == ("n0",)
 
 
+def test_and_one_whose_remains_name_the_slot_of_another(tmp_path) -> None:
+    member = logged(tmp_path, put(0), put(1)._replace(round=0), applied(0))
+    spoil(member, 1, "value")
+    assert run(member)[0].cut_logs == ("n0",)
+
+
 @pytest.mark.parametrize(("number", "part"), [*((0, part) for part in PARTS), (2, "value")])
 def test_an_applied_batch_that_another_log_has_is_no_loss(tmp_path, number, part) -> None:
     written = put(0), applied(0), put(1), applied(1)

@@ -6,6 +6,7 @@ import shutil
 from contextlib import closing
 
 import pytest
+from rocksdict import Rdict
 
 from cluster.salvage import describe
 from racos.backup.source import Source
@@ -19,9 +20,9 @@ from racos.mvcc.store import Store
 from racos.node.log.checkpoint import write_applied
 from racos.node.requests.batch_codec import BatchEncoder
 from racos.salvage.salvage import salvage
-from racos.storage.index import DAMAGED, Index
+from racos.storage.index import DAMAGED, Index, index_options
 from racos.storage.longstep import pieces_of
-from tests.salvage.test_damage import applied, logged, put
+from tests.salvage.test_damage import applied, logged, put, spoil
 from tests.salvage.test_schedules import CLUSTER
 
 SEEDS = int(os.environ.get("RACOS_SEEDS", "4"))
@@ -81,6 +82,7 @@ def saved(*directories):
     file, before = directories[0].parent / "left.db", files()
     found = salvage(directories, file, accept_loss=True)
     assert files() == before
+    assert "\n" not in "".join(describe(found))
     with Source(file) as source:
         newest = {kv.key: kv for kv in source.versions()}
         keys = {key: kv for key, kv in newest.items() if kv.version}
@@ -170,6 +172,32 @@ def test_so_is_a_log_that_has_everything(tmp_path):
     member = fill(logged(tmp_path, put(0), applied(0)))
     mark(member)
     assert saved(member)[0].is_whole
+
+
+def test_but_not_one_that_lacks_a_batch(tmp_path, present):
+    member = fill(logged(tmp_path, put(0), applied(0)))
+    mark(member)
+    spoil(member, 0, "value")
+    assert saved(member)[1] == present
+
+
+@pytest.mark.parametrize("size", [None, 0, 100], ids=["gone", "empty", "cut"])
+def test_a_sorted_file_without_its_end_costs_its_range(member, present, size):
+    with opened(member) as index:
+        again = {name: index.get(name) for name in (LIVE + b"k1", LIVE + b"k2")}
+    with closing(Rdict(str(member / "index"), index_options())) as database:
+        database.compact_range(None, None)  # until the first merge, each look-up asks all files
+    change(member, again)
+    path = max(member.glob("index/*.sst"))
+    path.unlink() if size is None else os.truncate(path, size)
+    assert saved(member)[1] == {key: kv for key, kv in present.items() if not b"k1" <= key <= b"k2"}
+
+
+def test_a_deleted_key_that_cannot_be_read_is_no_loss(member, present):
+    change(member, {LIVE + b"deleted": None, b"j": b"spoilt"})
+    flip(member, b"spoilt")
+    found, keys, _ = saved(member)
+    assert (found.lost_keys, keys) == (0, present)
 
 
 def test_lost_leases_are_told_and_their_keys_stay(member, present):
