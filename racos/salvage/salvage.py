@@ -28,7 +28,7 @@ from racos.salvage.remains import Remains
 from racos.salvage.state import State, common_generations
 from racos.salvage.survivor import BadIndex, Progress, Survivor
 from racos.salvage.values import Values
-from racos.storage.identity import DirectoryLock, Identity, IdentityError
+from racos.storage.identity import IDENTITY_NAME, DirectoryLock, Identity, IdentityError
 from racos.storage.staging import index_path
 from racos.whole_file import PRIVATE, is_special, whole_file
 
@@ -160,6 +160,11 @@ def _identities(directories: Sequence[Path]) -> Iterator[tuple[Path, Identity]]:
             identity = recall(directory, "lanes")
         except IdentityError as error:
             raise NotSalvaged(str(error)) from None
+        if identity is None and (directory / IDENTITY_NAME).exists():
+            raise NotSalvaged(
+                f"{directory}: an earlier version wrote it, which did not note the members: start "
+                "it once with the --initial-... flags that it had, for which it needs no quorum"
+            )
         if identity is None:
             raise NotSalvaged(f"{directory}: not the data directory of a member")
         if cluster is not None and identity.cluster_id != cluster.cluster_id:

@@ -179,9 +179,11 @@ def test_unfit_directories(members: list[Path], tmp_path: Path) -> None:
     check_or_create(other, member_id=1, cluster_id=7, name="x", members=itself, changes=1)
     empty = tmp_path / "empty"
     empty.mkdir()
+    check_or_create(tmp_path / "early", member_id=1, cluster_id=7, name="x")
     for directories, why in (
         ([empty], "not the data directory of a member"),
         ([tmp_path / "none"], "not the data directory of a member"),
+        ([tmp_path / "early"], "an earlier version wrote it"),
         ([members[0], other], "is of another cluster than"),
         ([other], "none of these directories has a log"),
     ):
