@@ -21,6 +21,7 @@ from racos.storage.index import (
     entries_between,
     index_options,
     merge,
+    one_line,
     open_database,
     owner_of,
 )
@@ -107,8 +108,7 @@ class FrozenIndex:
                 (self._links / path.name).symlink_to(path.absolute())
 
     def _text(self, error: Exception) -> str:
-        line = " ".join(map(str.strip, str(error).splitlines()))
-        return line.replace(str(self._links), str(self.directory))
+        return one_line(error).replace(str(self._links), str(self.directory))
 
 
 class DamagedIndex(FrozenIndex):

@@ -68,6 +68,7 @@ __all__ = [
     "may_pass",
     "means_damage",
     "merge",
+    "one_line",
     "open_database",
     "owner_of",
 ]
@@ -544,7 +545,7 @@ class Index:
         raise ShelfError(self._damage)
 
     def _give_up(self, why: str, *, for_good: bool) -> None:
-        text = f"{self.directory}: index {why}"
+        text = f"{self.directory}: index {one_line(why)}"
         if for_good:
             with contextlib.suppress(OSError):
                 (self.directory / DAMAGED).write_text(text + "\n")
@@ -605,6 +606,11 @@ def means_damage(error: Exception | str) -> bool:
     return "Corruption" in str(error) or _GONE in str(error)
 
 
+def one_line(error: Exception | str) -> str:
+    """Some of the database's messages have several."""
+    return " ".join(map(str.strip, str(error).splitlines()))
+
+
 def may_pass(error: Exception | str) -> bool:
     """Whether it may work at another start: rights, a lock, a disk that fails for now."""
     return "IO error" in str(error) and _GONE not in str(error)
@@ -639,7 +645,7 @@ def _open(directory: Path, memtable_bytes: int) -> Rdict:
         return open_database(directory, index_options(memtable_bytes), AccessType.read_write())
     except Exception as error:  # the library has one type for all that goes wrong
         kind = ShelfFull if "No space left on device" in str(error) else ShelfError
-        raise kind(f"{directory}: index cannot be opened: {error}") from None
+        raise kind(f"{directory}: index cannot be opened: {one_line(error)}") from None
 
 
 def open_database(directory: Path, options: Options, access: AccessType) -> Rdict:

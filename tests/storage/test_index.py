@@ -526,6 +526,13 @@ def test_it_is_opened_again_with_the_options_of_a_new_one(tmp_path):
     assert in_effect("old") == new
 
 
+def test_a_cut_file_is_named_in_one_line(tmp_path):
+    filled(tmp_path)
+    min(tmp_path.glob("*.sst")).write_bytes(b"cut")
+    with pytest.raises(ShelfError, match=r"\A.*\.sst.*\Z"):
+        read_everything(tmp_path)
+
+
 def test_books_of_many_blocks_open_also_with_an_unfinished_write(tmp_path):
     key = b"\x05" * 50_000  # the books name the first key of each file
     with contextlib.closing(open_index(tmp_path)) as index:
