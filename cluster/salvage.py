@@ -93,7 +93,7 @@ def _of_index(remains: Remains) -> list[str]:
     else:
         lines.append("all present keys of that index could be read")
     if remains.lacks_rest:
-        lines.append("unsure: leases, alarms, users or roles of that index may be missing")
+        lines.append("unsure: leases, alarms, users or roles of that index may be missing or wrong")
     return lines
 
 

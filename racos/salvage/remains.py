@@ -66,9 +66,10 @@ def copy_remains(source: DamagedIndex, target: Index, progress: Progress) -> Rem
     lacks_keys = not (are_keys_readable if said is None else same_sum(said.live, sums.live))
     if lacks_keys and are_keys_readable:
         raise ShelfError("its keys are not what was written, and nothing tells which")
-    lacks_rest = not (said is not None and same_sum(said.rest, sums.rest)) and not all(
-        source.is_readable(kind, after(kind)) for kind in (LEASES, ALARMS, ACCOUNTS)
-    )
+    lacks_rest = said is None or not same_sum(said.rest, sums.rest)
+    if lacks_rest and (said is None or lacks_keys):  # that sum has the keys of leases, too
+        kinds = LEASES, ALARMS, ACCOUNTS
+        lacks_rest = not all(source.is_readable(kind, after(kind)) for kind in kinds)
     unreadable = [name[len(LIVE) :] for name in copy.unreadable if name.startswith(LIVE)]
     return Remains(lacks_keys, sorted(unreadable) if lacks_keys else (), lacks_rest)
 

@@ -208,6 +208,13 @@ def test_lost_leases_are_told_and_their_keys_stay(member, present):
     assert describe(found)[-1].startswith("unsure: leases")
 
 
+def test_so_is_a_lease_that_reads_well_and_is_wrong(member, present):
+    change(member, {lease_key(1): bytes([1]) + bytes(23)})
+    mark(member)
+    found, keys, _ = saved(member)
+    assert (found.remains.lacks_rest, keys) == (True, present)
+
+
 def test_it_is_not_used_if_it_does_not_say_whether_callers_are_asked(member):
     change(member, {SWITCH: b"unreadable" * 200})
     flip(member, b"unreadable")
