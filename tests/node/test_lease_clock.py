@@ -119,6 +119,22 @@ def test_an_expiry_without_effect_is_tried_again_at_growing_intervals() -> None:
     assert gaps[-1] == pytest.approx(RETRY_SECONDS_MAX, abs=2 * TICK)
 
 
+def test_an_expiry_that_is_refused_for_hours_is_still_tried() -> None:
+    """As under a CORRUPT alarm."""
+    world = World()
+    world.grant(7)
+    hours = 2
+    for _ in range(hours * 3600 * 2):
+        world.now += 0.5
+        world.tick()
+        for _, reply in world.proposed:
+            reply.set_exception(RequestTimedOut())
+        world.proposed.clear()
+    world.tick(RETRY_SECONDS_MAX + TICK)
+    world.apply()
+    assert 7 not in world.store.leases
+
+
 def test_a_renewal_after_many_attempts_does_not_wait_for_the_next_of_them() -> None:
     world = World()
     world.grant(7)

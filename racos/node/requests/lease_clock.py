@@ -45,6 +45,7 @@ EXPIRIES_IN_FLIGHT_MAX = 1000
 LOOKS_PER_TICK = 500  # deadlines looked at, so that no tick takes long
 STALE_ENTRIES_MAX = 1000  # in the heap beyond as many as there are leases
 
+_DOUBLINGS_MAX = 16  # after some hours of attempts the power would be too large for a float
 _MIX = 0x9E3779B97F4A7C15  # odd: an id's every bit reaches the high bits of the product
 _MASK = (1 << 64) - 1
 
@@ -242,7 +243,7 @@ class LeaseClock:
             heappush(self._heap, (deadline.queued, id_))
             return
         turn = steward(id_, live, deadline.attempts)
-        rounds = deadline.attempts // live.bit_count()
+        rounds = min(deadline.attempts // live.bit_count(), _DOUBLINGS_MAX)
         deadline.attempts += 1
         deadline.queued = now + min(RETRY_SECONDS * 2**rounds, RETRY_SECONDS_MAX)
         heappush(self._heap, (deadline.queued, id_))
