@@ -23,6 +23,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reaches a member by one of its two networks only"
+      - alert: RacosLinkBroken
+        expr: max by (job, instance) (racos_peer_detour{job=~"racos.*"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reaches a member through a third one only"
       - alert: RacosAlarm
         expr: max by (job) (racos_alarms{job=~"racos.*"}) > 0
         labels: {severity: critical}

@@ -14,16 +14,23 @@ from contextlib import suppress
 from struct import Struct
 from typing import NamedTuple, cast
 
+from racos.hosts import check_host
+from racos.tls.credentials import Credentials
+from racos.tls.reasons import TlsError
+from racos.tls.stream import TlsStream
 from racos.transport.frame import Decoder, Frame, FrameError, encode
 from racos.transport.handshake import (
     HANDSHAKE_BYTES_MAX,
+    Address,
     Joining,
     Refused,
     Self,
     answer_to,
     asked_urls,
     check_answer,
+    enclosed_hello,
     joining,
+    passes_on,
     question,
     refusal,
     told_urls,
@@ -35,8 +42,10 @@ __all__ = [
     "Asking",
     "Incoming",
     "IncomingEvents",
+    "Onward",
     "Outgoing",
     "SameNetwork",
+    "dial",
 ]
 
 HANDSHAKE_SECONDS = 2.0
@@ -80,6 +89,15 @@ class _Connection(asyncio.BufferedProtocol):
         self.transport = cast("asyncio.Transport", transport)
         _tune(transport.get_extra_info("socket"))
 
+    @property
+    def is_open(self) -> bool:
+        return hasattr(self, "transport") and not self.transport.is_closing()
+
+    def abort(self) -> None:
+        """Whether or not it was ever made."""
+        if self.is_open:
+            self.transport.abort()
+
     def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002 - the decoder knows better
         return self._decoder.buffer()
 
@@ -108,15 +126,18 @@ class Outgoing(_Connection):
         on_lost: Callable[[Outgoing], None],
         joins: Joining | None = None,
         but_from: str = "",
+        is_detour: bool = False,
     ) -> None:
         """`joins`: another connection with the same peer, which leaves from the address
-        `but_from`."""
+        `but_from`. `is_detour`: it is a third member that is dialled."""
         super().__init__()
         self._own = own
         self.lane = lane
         self._on_lost = on_lost
         self._joins = joins
         self._but_from = but_from
+        self._is_detour = is_detour
+        self.passes_on = False  # the peer would, for a detour
         self.way = joins.way if joins else 0
         self.token = 0  # as the peer names this connection; 0 if it takes no second one
         self.on_word: Callable[[bytes], None] | None = None  # what comes back
@@ -129,7 +150,9 @@ class Outgoing(_Connection):
         if self._joins is not None and self.leaves_from == self._but_from:
             self._reject(SameNetwork("is reached by the same network"))
             return
-        self.transport.writelines(encode(self._own.hello(self.lane, self._joins)))
+        own, lane = self._own, self.lane
+        hello = own.detour(lane) if self._is_detour else own.hello(lane, self._joins)
+        self.transport.writelines(encode(hello))
 
     @property
     def leaves_from(self) -> str:
@@ -182,6 +205,7 @@ class Outgoing(_Connection):
             self.on_word(frame.header)
             return
         self.token = self._own.check_welcome(frame.header, self.lane)
+        self.passes_on = passes_on(frame.header)
         self.shaken.set_result(None)
 
     def _reject(self, error: Exception) -> None:
@@ -219,6 +243,32 @@ class Asking(_Connection):
         self.transport.abort()
 
 
+class Onward(_Connection):
+    """Dialled for another member, whose hello it says. The answer goes `back` to that one."""
+
+    def __init__(self, hello: bytes, back: asyncio.Transport) -> None:
+        super().__init__()
+        self._hello = hello
+        self._back: asyncio.Transport | None = back
+        self.lost = asyncio.Event()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        self.transport.writelines(encode(self._hello))
+
+    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - any loss is a loss
+        self.lost.set()
+
+    def _handle(self, frame: Frame) -> None:
+        back, self._back = self._back, None
+        if back is None or back.is_closing():
+            raise FrameError("nobody waits for a frame")
+        back.writelines(encode(frame.header))
+
+    def _reject(self, error: Exception) -> None:  # noqa: ARG002 - that member tries again
+        self.transport.abort()
+
+
 class IncomingEvents(NamedTuple):
     """Whom an accepted connection tells what."""
 
@@ -227,6 +277,8 @@ class IncomingEvents(NamedTuple):
     refused: Callable[[str, str], None]  # remote host, and why
     lost: Callable[[Incoming], None]
     asked: Callable[[tuple[str, ...]], bytes]  # for `racos.transport.asking`
+    # With a hello, from one lane to another; whether it and all further frames are passed on.
+    passing: Callable[[Incoming, bytes, int, int], bool] = lambda *_: False
 
 
 class Incoming(_Connection):
@@ -271,15 +323,30 @@ class Incoming(_Connection):
             self.transport.writelines(encode(answer_to(urls, self._events.asked(urls))))
             self.transport.close()
             return
+        if (enclosed := enclosed_hello(hello)) is not None:
+            self._pass(enclosed)
+            return
         lane = self._own.admit(hello)
         self.joins = joining(hello)
         self.urls = told_urls(hello) if self.joins is None else ()
         self.lane = lane
         token = self._events.admitted(self)
+        self._expect_frames()
+        self.transport.writelines(encode(self._own.welcome(lane, token)))
+
+    def _pass(self, hello: bytes) -> None:
+        """A refusal is not worth a word: all ask for this while a member is down."""
+        ends = self._own.ends_of(hello)
+        if ends is not None and self._events.passing(self, hello, *ends):
+            self.lane = ends[0]
+            self._expect_frames()
+        else:
+            self.transport.close()
+
+    def _expect_frames(self) -> None:
         assert self._deadline is not None
         self._deadline.cancel()
         self._decoder.limit = self._frame_bytes_max
-        self.transport.writelines(encode(self._own.welcome(lane, token)))
 
     def _reject(self, error: Exception) -> None:
         host = (self.transport.get_extra_info("peername") or ("unknown",))[0]
@@ -290,6 +357,17 @@ class Incoming(_Connection):
         else:
             self._events.refused(str(host), f"sent bad bytes: {error}")
             self.transport.abort()
+
+
+async def dial(connection: asyncio.BaseProtocol, address: Address, tls: Credentials | None) -> None:
+    """Until its handshakes have begun. Raises OSError or TlsError."""
+    check_host(address.host)
+    protocol = connection
+    if address.is_secure:
+        if tls is None:
+            raise TlsError("is reached by TLS only, and this member has no certificate for it")
+        protocol = TlsStream(tls.dialling(), protocol, server_name=address.host, verify=tls.verify)
+    await asyncio.get_running_loop().create_connection(lambda: protocol, *address[:2])
 
 
 def _tune(sock: socket.socket) -> None:

@@ -20,8 +20,10 @@ __all__ = [
     "answer_to",
     "asked_urls",
     "check_answer",
+    "enclosed_hello",
     "joining",
     "parse_url",
+    "passes_on",
     "question",
     "refusal",
     "told_urls",
@@ -34,6 +36,7 @@ HANDSHAKE_BYTES_MAX = 1024
 _HELLO = b"HELO"
 _ALSO = b"ALSO"  # a hello over a second network: earlier versions refuse it, and lose nothing
 _RESTORED = b"REST"  # a hello with an origin: earlier versions refuse it, and have none
+_PASS = b"PASS"  # before a hello that is for another member
 _WELCOME = b"WELC"
 _REFUSAL = b"NOPE"
 _QUESTION = b"WHO?"  # of a new member, which has no id yet: and where it is reached
@@ -49,6 +52,7 @@ _START = struct.Struct("<4sI")  # kind, protocol version
 _LAYOUT = struct.Struct("<4sIQQQI")
 _TOKEN = struct.Struct("<Q")  # behind a welcome, but not of earlier versions
 _FRAGMENTS = struct.Struct("<B")  # behind the token, likewise
+_PASSES_ON = b"\x01"  # behind these, likewise: it takes such a hello
 _ORIGIN = struct.Struct("<Q")  # behind the hello of a restored cluster's member
 _JOINING = struct.Struct("<QB")  # behind a hello over a second network
 _UNCONNECTED = "is not connected by another way"
@@ -114,6 +118,20 @@ class Self(NamedTuple):
         urls = " ".join(self.urls).encode()
         return hello + urls if len(hello) + len(urls) <= HANDSHAKE_BYTES_MAX else hello
 
+    def detour(self, lane: int) -> bytes:
+        """What it says to a third replica instead. Without URLs: they might make it too long."""
+        return _PASS + self._replace(urls=()).hello(lane)
+
+    def ends_of(self, hello: bytes) -> tuple[int, int] | None:
+        """The lanes of the two peers between which this hello is to pass, if they are such."""
+        if len(hello) < _LAYOUT.size or hello[:4] not in (_HELLO, _RESTORED):
+            return None
+        _, _, cluster_id, sender, receiver, _ = _LAYOUT.unpack_from(hello)
+        peers = set(self.member_ids) - {0, self.member_id, *self.removed}
+        if cluster_id != self.cluster_id or len({sender, receiver} & peers) < 2:
+            return None
+        return self.member_ids.index(sender), self.member_ids.index(receiver)
+
     def admit(self, frame: bytes) -> int:
         """The lane of the replica that says this hello; Refused if it must not come in."""
         sender = self._check(frame, frame[:4] if frame[:4] in (_ALSO, _RESTORED) else _HELLO)
@@ -128,8 +146,8 @@ class Self(NamedTuple):
 
     def welcome(self, lane: int, token: int = 0) -> bytes:
         """`token`: for a second connection to name this one by."""
-        more = _TOKEN.pack(token) + _FRAGMENTS.pack(self.data_fragments()) if token else b""
-        return self._pack(_WELCOME, self.member_ids[lane]) + more
+        more = _TOKEN.pack(token) + _FRAGMENTS.pack(self.data_fragments()) + _PASSES_ON
+        return self._pack(_WELCOME, self.member_ids[lane]) + (more if token else b"")
 
     def check_welcome(self, frame: bytes, lane: int) -> int:
         """Raise Refused unless this is the welcome of the replica in `lane`. Its token; 0 if it
@@ -202,6 +220,16 @@ def joining(hello: bytes) -> Joining | None:
     if joins.way > 1:
         raise Refused("does not speak the peer protocol")
     return joins
+
+
+def passes_on(welcome: bytes) -> bool:
+    """Whether the sender of a good welcome can be part of a detour."""
+    return welcome.startswith(_PASSES_ON, _LAYOUT.size + _TOKEN.size + _FRAGMENTS.size)
+
+
+def enclosed_hello(frame: bytes) -> bytes | None:
+    """What is to be passed on; None if the frame does not ask for that."""
+    return frame[4:] if frame[:4] == _PASS else None
 
 
 def unconnected() -> Unconnected:

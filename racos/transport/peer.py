@@ -37,6 +37,7 @@ class PeerStatistics(NamedTuple):
     round_trip: float | None  # seconds, as the kernel sees it
     networks: int  # by which it is reached now, two at most
     lacks_network: bool  # it has told of another one, by which it is not reached
+    by_detour: bool = False  # it is reached through a third member
 
 
 class Peer:
@@ -53,6 +54,7 @@ class Peer:
         self.sink: Sink | None = None  # where frames go, if it is connected
         self.outgoing: dict[int, Outgoing] = {}  # by way, once shaken
         self.reached_at: dict[int, Address] = {}  # likewise
+        self.detour: Outgoing | None = None  # only while there are none of these
         self._twofold: Twofold | None = None  # once there were two
         self.incoming: dict[int, Incoming] = {}  # by way
         self._arrivals: Arrivals | None = None  # likewise
@@ -176,6 +178,11 @@ class Peer:
         self.sink = self._twofold or outgoing.transport
         self._changed()
 
+    def use_detour(self, detour: Outgoing | None) -> None:
+        assert not self.outgoing, "it ends before a direct connection is used"
+        self.detour = detour
+        self.sink = detour.transport if detour else None
+
     def disconnected(self, outgoing: Outgoing) -> bool:
         """Whether it was one of them."""
         if self.outgoing.get(outgoing.way) is not outgoing:
@@ -241,6 +248,7 @@ class Peer:
 
     def statistics(self) -> PeerStatistics:
         now, ways = self.incoming.values(), self.outgoing.values()
+        queues = [self.detour] if self.detour else ways
         return PeerStatistics(
             lane=self.lane,
             up=self.up,
@@ -249,7 +257,7 @@ class Peer:
             frames_sent=self.frames_sent,
             bytes_sent=self.bytes_sent + (self._twofold.copied_bytes if self._twofold else 0),
             frames_dropped=self.frames_dropped,
-            queued_bytes=sum([way.transport.get_write_buffer_size() for way in ways]),
+            queued_bytes=sum([way.transport.get_write_buffer_size() for way in queues]),
             frames_received=self.frames_received + sum([each.frames_received for each in now]),
             bytes_received=self.bytes_received + sum([each.bytes_received for each in now]),
             losses=self.losses,
@@ -259,4 +267,5 @@ class Peer:
             ),
             networks=len(ways),
             lacks_network=len(ways) == 1 and self.next_address(0) is not None,
+            by_detour=self.detour is not None,
         )

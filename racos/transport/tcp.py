@@ -3,7 +3,8 @@
 Each replica dials all others; a dialled connection sends, an accepted one receives. A broken one is
 dialled again at once, then with a back-off up to half a second; a peer that dials us is dialled
 back without waiting. A peer that says that it is reached by several networks has a second
-connection each way, over another network than the first: see `racos.transport.twofold`.
+connection each way, over another network than the first: see `racos.transport.twofold`. One that
+cannot be reached is sought through the others meanwhile: see `racos.transport.detour`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from racos.hosts import check_host
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -24,7 +24,9 @@ from racos.transport.connection import (
     IncomingEvents,
     Outgoing,
     SameNetwork,
+    dial,
 )
+from racos.transport.detour import Detour, Ports
 from racos.transport.frame import FRAME_BYTES_MAX, HEAD_BYTES, Buffer, FrameError, encode
 from racos.transport.handshake import (
     Address,
@@ -38,6 +40,7 @@ from racos.transport.handshake import (
     refusal,
 )
 from racos.transport.link import FrameHandler, LaneHandler
+from racos.transport.passage import Passages
 from racos.transport.peer import Peer, PeerStatistics
 
 __all__ = ["Mesh", "PeerStatistics", "Statistics"]
@@ -135,6 +138,8 @@ class Mesh:
         self._is_started = False
         self._accepted: set[Incoming] = set()
         self._dialled: set[Outgoing] = set()
+        self._detours: dict[Peer, Detour] = {}
+        self._passages = Passages(tls, queue_bytes_max)
         self._disconnected = asyncio.Event()  # set when a connection ended
         self._closing = False
         self._notices = RareLog(_log)
@@ -166,6 +171,7 @@ class Mesh:
         """Close everything, within seconds; no callback is called any more."""
         self._closing = True
         dialers = [task for peer in self._peers.values() for task in peer.dialers.values()]
+        dialers += [detour.task for detour in self._detours.values() if detour.task]
         for task in dialers:
             task.cancel()
         await asyncio.gather(*dialers, return_exceptions=True)
@@ -245,7 +251,8 @@ class Mesh:
         self._member_ids[:] = [id_ for id_, _ in members]
         self._advertise[:] = members[lane][1]
         self._own = self._own._replace(lane=lane)
-        self._peers = peers
+        self._peers.clear()  # detours look into it
+        self._peers.update(peers)
         for number, peer in peers.items():
             peer.move_to(number)
             if not peer.dialers and self._is_started and not self._closing:
@@ -349,12 +356,15 @@ class Mesh:
         except Unconnected:
             self._end_outgoing(peer)  # nobody hears there any more
         except (Refused, TlsError) as error:
+            self._end_detour(peer)  # it is no way around a refusal
             await self._refused(subject, error)
         except FrameError as error:
             self._tell_refused(f"{subject} peer sent bad bytes: {error}")
         except OSError as error:
             reason = error.strerror or str(error) or "no answer in time"
             self._notices.tell(logging.INFO, subject, f"peer.unreachable {subject} {reason}")
+            if outgoing is None:  # else the network has done its part
+                self._seek_detour(peer, address)
         finally:
             if outgoing is not None and not shaken:
                 outgoing.transport.abort()
@@ -363,6 +373,7 @@ class Mesh:
             peer.failures[way] += 1
             return None
         outgoing.lane = peer.lane  # it may have another number by now
+        self._end_detour(peer)
         peer.connected(outgoing, address)
         peer.connects += 1
         if first is not None:
@@ -386,24 +397,24 @@ class Mesh:
         self, peer: Peer, way: int, address: Address, first: Outgoing | None
     ) -> Outgoing:
         """A connection whose handshakes have begun. Raises OSError."""
-        check_host(address.host)
         joins = Joining(first.token, way) if first else None
         but_from = first.leaves_from if first else ""
-        # With the lanes as they are now: the peer may have another one before it answers.
-        own = self._own._replace(member_ids=tuple(self._member_ids))
-        outgoing = Outgoing(own, peer.lane, self._outgoing_lost, joins, but_from)
-        protocol: asyncio.BaseProtocol = outgoing
-        if address.is_secure:
-            if self._tls is None:
-                raise TlsError("is reached by TLS only, and this member has no certificate for it")
-            protocol = TlsStream(
-                self._tls.dialling(),
-                outgoing,
-                server_name=address.host,
-                verify=self._tls.verify,
-            )
-        await asyncio.get_running_loop().create_connection(lambda: protocol, *address[:2])
+        outgoing = Outgoing(self._own_now(), peer.lane, self._outgoing_lost, joins, but_from)
+        await dial(outgoing, address, self._tls)
         return outgoing
+
+    def _own_now(self) -> Self:
+        """With the lanes as they are: a peer may have another one before it answers."""
+        return self._own._replace(member_ids=tuple(self._member_ids))
+
+    def _seek_detour(self, peer: Peer, unreached: Address) -> None:
+        if not peer.outgoing and self._member_ids[peer.lane]:
+            ports = Ports(self._own_now, self._peers, self._tls, self._tell_up, self._tell_down)
+            self._detours.setdefault(peer, Detour(peer, ports)).unreached(unreached)
+
+    def _end_detour(self, peer: Peer) -> None:
+        if peer in self._detours:
+            self._detours.pop(peer).end()
 
     def _accept_secure(self) -> TlsStream:
         assert self._tls is not None, "the configuration has certificates for secure URLs"
@@ -426,6 +437,7 @@ class Mesh:
                 refused=self._incoming_refused,
                 lost=self._incoming_lost,
                 asked=self._on_question,
+                passing=self._incoming_passing,
             ),
             self._frame_bytes_max,
         )
@@ -464,12 +476,16 @@ class Mesh:
             self._tell_up(peer)
         return token
 
+    def _incoming_passing(self, incoming: Incoming, hello: bytes, source: int, target: int) -> bool:
+        return self._passages.open(incoming, hello, self._peers[source], self._peers[target])
+
     def _incoming_refused(self, host: str, reason: str) -> None:
         subject = f"from={host} peer {reason}"
         self._notices.tell(logging.WARNING, subject, f"peer.rejected {subject}")
 
     def _incoming_lost(self, incoming: Incoming) -> None:
         self._accepted.discard(incoming)
+        self._passages.ended(incoming)
         self._disconnected.set()
         peer = None if incoming.lane is None else self._peers.get(incoming.lane)
         if peer is not None and peer.ended(incoming) and not peer.incoming:
@@ -493,6 +509,7 @@ class Mesh:
                 _log.info("peer.network_down lane=%d address=%s:%d", peer.lane, *address[:2])
 
     def _end_outgoing(self, peer: Peer) -> None:
+        self._end_detour(peer)
         for outgoing in list(peer.outgoing.values()):
             outgoing.transport.abort()
             peer.disconnected(outgoing)

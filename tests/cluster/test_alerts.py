@@ -26,6 +26,7 @@ WELL = {
     "up": "1",
     "etcd_server_has_leader": "1",
     "racos_peer_network_lost": "0",
+    "racos_peer_detour": "0",
     "racos_alarms": "0",
     "racos_audits_differing_total": "0",
     "etcd_mvcc_db_total_size_in_use_in_bytes": "100",
@@ -77,6 +78,7 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
             id="none is left",
         ),
         pytest.param({"n1": {"racos_peer_network_lost": "1"}}, ["RacosNetworkLost"], id="network"),
+        pytest.param({"n1": {"racos_peer_detour": "1"}}, ["RacosLinkBroken"], id="detour"),
         pytest.param({"n1": {"racos_alarms": "1"}}, ["RacosAlarm"], id="alarm"),
         pytest.param(
             {"n1": {"racos_audits_differing_total": f"0+1x{MINUTES}"}},

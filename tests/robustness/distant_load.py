@@ -16,8 +16,9 @@ from racos.core.trips import AGAIN_SECONDS, SAMPLES
 from tests.robustness.links import DistantCluster, DistantEtcd
 
 
-def measure(cluster, workload):
-    words = [sys.executable, "-m", "cluster.cli", "bench", "compare", "--workload", workload]
+def measure(cluster, workload, prefix=()):
+    words = [*prefix, sys.executable, "-m", "cluster.cli", "bench", "compare"]
+    words += ["--workload", workload]
     words += ["--endpoints", ",".join(cluster.endpoints()), "--output", "json"]
     words += ["--repetitions", "1", "--seconds", "3", "--warm-up", "2"]
     done = subprocess.run(words, capture_output=True, text=True, timeout=300, check=False)
@@ -27,6 +28,15 @@ def measure(cluster, workload):
     if found["errors"]:
         raise SystemExit(f"{cluster.system}: {found['errors']}")
     return found["throughput_per_s"], found["latency_ms"]["p50"], found["latency_ms"]["p99"]
+
+
+def compare(clusters, workloads, measure=measure):
+    print(f"{'':36}{'ops/s':>9}{'p50, ms':>9}{'p99, ms':>9}")
+    for workload in workloads:
+        turns = [[measure(cluster, workload) for cluster in clusters] for _ in range(3)]
+        for cluster, *runs in zip(clusters, *turns, strict=True):
+            figures = "".join(f"{median(each):9.0f}" for each in zip(*runs, strict=True))
+            print(f"{workload:30}{cluster.system:6}{figures}", flush=True)
 
 
 def main():
@@ -45,12 +55,7 @@ def main():
             stack.enter_context(cluster.connect((options.delay / 1000,)))
             stack.enter_context(cluster)
         time.sleep(SAMPLES * AGAIN_SECONDS)  # the members measure their distance
-        print(f"{'':36}{'ops/s':>9}{'p50, ms':>9}{'p99, ms':>9}")
-        for workload in options.workloads:
-            turns = [[measure(cluster, workload) for cluster in clusters] for _ in range(3)]
-            for cluster, *runs in zip(clusters, *turns, strict=True):
-                figures = "".join(f"{median(each):9.0f}" for each in zip(*runs, strict=True))
-                print(f"{workload:30}{cluster.system:6}{figures}", flush=True)
+        compare(clusters, options.workloads)
 
 
 if __name__ == "__main__":

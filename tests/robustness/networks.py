@@ -19,7 +19,7 @@ from typing import TypeVar
 import pytest
 
 from cluster.spec import NodeSpec
-from cluster.supervisor import LocalCluster
+from cluster.supervisor import LocalCluster, Supervisor
 from tests.robustness.long_wire import LongWire, plug
 
 T = TypeVar("T")
@@ -66,12 +66,12 @@ class Namespace:
         self._holder.stdout.close()
 
 
-class NetworkedCluster(LocalCluster):
+class Networked(Supervisor):
     """Members that reach each other by so many networks. A test that makes one is skipped where
     namespaces are not permitted."""
 
-    def __init__(self, n: int, networks: int, flags: Sequence[str] = ()) -> None:
-        super().__init__(n, flags=flags)
+    def __init__(self, n: int, networks: int, flags: Sequence[str] = (), **options) -> None:
+        super().__init__(n, flags=flags, **options)
         self._networks = range(networks)
         self._machines: dict[str, Namespace] = {}
         self._switch: Namespace | None = None
@@ -102,6 +102,14 @@ class NetworkedCluster(LocalCluster):
 
     def mend(self, network: int) -> None:
         self._set_ports(network, f"master br{network}")
+
+    def separate(self, *names: str) -> None:
+        """These do not reach each other by the first network, but all others. Any that were named
+        before do again."""
+        assert self._switch is not None
+        for place, name in enumerate(self.names, 1):
+            state = "on" if name in names else "off"
+            self._switch.ip(f"link set p0x{place} type bridge_slave isolated {state}")
 
     def move_away(self, name: str, seconds: float) -> LongWire:
         """Its frames in the first network take so long, each way."""
@@ -140,6 +148,9 @@ class NetworkedCluster(LocalCluster):
     def endpoint(self, name: str) -> str:
         return f"unix:{self._socket(name)}"
 
+    def _client_url(self, node: NodeSpec) -> str:
+        return f"unix://{self._socket(node.name)}"
+
     def _socket(self, name: str) -> str:
         return str(self.directory / f"{name}.sock")
 
@@ -164,7 +175,7 @@ class NetworkedCluster(LocalCluster):
                 members = [f"{each.name}={u}" for each in self.spec.nodes for u in self._urls(each)]
                 word = f"{flag}={','.join(members)}"
             elif flag in ("--listen-client-urls", "--advertise-client-urls"):
-                word = f"{flag}=unix://{self._socket(node.name)}"
+                word = f"{flag}={self._client_url(node)}"
             changed.append(word)
         return [*self._machines[node.name].prefix, *changed]
 
@@ -176,6 +187,10 @@ class NetworkedCluster(LocalCluster):
             machine.close()
         self._machines.clear()
         self._switch = None
+
+
+class NetworkedCluster(Networked, LocalCluster):
+    pass
 
 
 class _ByFile(http.client.HTTPConnection):

@@ -38,7 +38,7 @@ class NodeCollector(Collector):
         for kind, count in figures.decisions.items():
             decisions.add_metric([kind], count)
         yield decisions
-        yield self._networks()
+        yield from self._networks()
         yield _of_straggling(figures.straggles)
         voters = self._node.identity.members[: figures.voters]
         yield _of_lanes([member.name for member in voters], figures.lanes_off)
@@ -52,17 +52,21 @@ class NodeCollector(Collector):
             self._node.driver.keeper.receiver.lacks_room,
         )
 
-    def _networks(self) -> Metric:
-        family = GaugeMetricFamily(
+    def _networks(self) -> Iterator[Metric]:
+        lost = GaugeMetricFamily(
             "racos_peer_network_lost",
             "Whether a member is reached by one network only, though it has told of two.",
             labels=["member"],
         )
+        detour = GaugeMetricFamily(
+            "racos_peer_detour", "Whether a member is reached through a third.", labels=["member"]
+        )
         for peer in self._node.mesh.statistics().peers:
             member = self._node.identity.members[peer.lane]
             if member.id:
-                family.add_metric([member.name], peer.lacks_network)
-        return family
+                lost.add_metric([member.name], peer.lacks_network)
+                detour.add_metric([member.name], peer.by_detour)
+        yield from (lost, detour)
 
     def _gauges(self, figures: Statistics) -> Iterator[Metric]:
         gauges = {
