@@ -741,8 +741,7 @@ class Driver:
         known, total = self.guests.known, self.quorum.total
         is_usual = generation == self.generation and sender < total and sender not in known
         if not is_usual and self.guests.is_one(sender, generation):
-            self.guests.on_frame(sender, generation, header, blobs)
-            return True
+            return self.guests.on_frame(sender, generation, header, blobs)
         messages = wire.decode(header, blobs, total)
         if len(messages) > 1 and isinstance(messages[0], wire.ABOUT_FRAGMENTS):
             with self._outbound.bundling():
@@ -836,8 +835,7 @@ class Driver:
         elif isinstance(message, wire.Sample):
             self.proof.comparison.on_message(sender, message, self._clock())
         elif isinstance(message, wire.Absence):
-            if self.leases.clock.had_quorum_for(message.milliseconds / 1000, self._clock()):
-                self._outbound.tell(sender, wire.Bridged(message.number))
+            self.answer_absence(sender, message)
         elif isinstance(message, wire.Bridged):
             self.leases.clock.bridged(message.number)
         else:
@@ -847,6 +845,10 @@ class Driver:
         """Had the others a quorum while this replica had none?"""
         for peer in bits(self.connected):
             self._outbound.tell(peer, wire.Absence(number, round(seconds * 1000)))
+
+    def answer_absence(self, peer: int, absence: wire.Absence) -> None:
+        if self.leases.clock.had_quorum_for(absence.milliseconds / 1000, self._clock()):
+            self._outbound.tell(peer, wire.Bridged(absence.number))
 
     # -- time --------------------------------------------------------------------------------------
 

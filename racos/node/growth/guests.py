@@ -122,12 +122,20 @@ class Guests:
 
     # -- what they say -----------------------------------------------------------------------------
 
-    def on_frame(self, peer: int, generation: int, header: bytes, blobs: Sequence[Buffer]) -> None:
-        """WireError if it makes no sense."""
+    def on_frame(self, peer: int, generation: int, header: bytes, blobs: Sequence[Buffer]) -> bool:
+        """Whether it is worth a turn. WireError if it makes no sense."""
         guest = self.known.setdefault(peer, Guest())
         guest.generation = generation
+        is_worth_it = False
         for message in wire.decode(header, blobs, PEERS_MAX):
+            is_worth_it = is_worth_it or not self._is_repeated(peer, guest, message)
             self._take(peer, guest, message)
+        return is_worth_it
+
+    def _is_repeated(self, peer: int, guest: Guest, message: wire.NodeMessage) -> bool:
+        if isinstance(message, Beat):
+            return message.frontier == guest.frontier
+        return isinstance(message, wire.Hello) and message == self._driver.hellos.get(peer)
 
     def note_hello(self, peer: int, header: bytes, blobs: Sequence[Buffer]) -> None:
         """Of a frame of which nothing else can be taken up now: the next driver needs it."""
@@ -152,7 +160,13 @@ class Guests:
         elif isinstance(message, Relayed | ReadAsk):
             if guest.generation == self._number and driver.votes:
                 driver.deputy.on_message(peer, message, self._clock())
-        elif isinstance(message, wire.FOR_FRAGMENTS):
+        else:
+            self._pass_on(peer, message)
+
+    def _pass_on(self, peer: int, message: wire.NodeMessage) -> None:
+        """What means the same in every generation."""
+        driver = self._driver
+        if isinstance(message, wire.FOR_FRAGMENTS):
             driver.values.serve(peer, message)
         elif isinstance(message, wire.FragmentReply):
             driver.values.reply(peer, message)
@@ -160,6 +174,8 @@ class Guests:
             driver.keeper.on_message(peer, message, driver.frontier)
         elif isinstance(message, wire.Sample) and message.asks:
             driver.proof.comparison.answer(peer, message)
+        elif isinstance(message, wire.Absence):
+            driver.answer_absence(peer, message)
 
     def _serve(self, peer: int, guest: Guest, position: int) -> None:
         """History, as far as its generation goes."""

@@ -8,6 +8,9 @@ another one, asks until a majority, itself included, agrees: only then is its st
 Where two differ, all are asked about one position. Who is outside a majority that agrees is wrong
 and must take the state of one inside it; where no majority agrees, nobody can say who is right.
 Members of an earlier version have no notes. They count as agreeing, as long as nobody objects.
+
+A member without a vote is told nothing unless it asks, so it always asks. It proves nothing by
+itself, and is no part of the majority that says who is wrong.
 """
 
 from __future__ import annotations
@@ -72,6 +75,7 @@ class Comparison:
         "_revision",
         "_send",
         "_upto",
+        "_votes",
         "mute",
         "proven",
         "right",
@@ -90,6 +94,7 @@ class Comparison:
         """`is_news`: say so when the state is proven, as it never was here."""
         self._me = common.me
         self._quorum = common.quorum
+        self._votes = common.me < common.quorum.total
         self._notes = notes
         self._upto = upto
         self._send = common.tell
@@ -104,7 +109,7 @@ class Comparison:
         self._begun_at: float | None = None  # to wait for others beside those that cannot speak
         self._compared = self._differed = self._revision = 0
         self.mute = 0  # lanes of an earlier version
-        self.proven = common.quorum.total == 1  # the state may be shown
+        self.proven = common.quorum.total == 1 and self._votes  # the state may be shown
         self.right = 0  # lanes that agree with each other and not with this one: it is wrong
         self.wrong = 0  # lanes outside a majority that agrees
         self.undecided = False  # members differ, and no majority agrees
@@ -179,7 +184,7 @@ class Comparison:
         if every and now - self._asked_at >= every:
             self._asked_at = now
             for peer in bits(connected & ~self.mute):
-                self._tell(peer, asks=is_open)
+                self._tell(peer, asks=is_open or not self._votes)
 
     # -- inside ------------------------------------------------------------------------------------
 
@@ -220,7 +225,7 @@ class Comparison:
             self._asked_at = -1.0  # the others at once
 
     def _maybe_prove(self, now: float, connected: int) -> None:
-        agree, needed = self._agree & connected, self._quorum.majority - 1
+        agree, needed = self._agree & connected, max(self._quorum.majority - 1, not self._votes)
         if self._inquiry is not None or (agree | self.mute & connected).bit_count() < needed:
             return
         if agree.bit_count() < needed and connected & ~(agree | self.mute):
@@ -243,7 +248,8 @@ class Comparison:
             lane: sum([1 << other for other, its in said.items() if its.agrees(own)])
             for lane, own in said.items()
         }
-        majorities = {camp for camp in camps.values() if camp.bit_count() >= self._quorum.majority}
+        voters, needed = self._quorum.everyone, self._quorum.majority
+        majorities = {camp for camp in camps.values() if (camp & voters).bit_count() >= needed}
         waits = any(lane not in said for lane in bits(connected & ~self.mute))
         if len(majorities) != 1 and waits and now - inquiry.begun < PATIENCE_SECONDS:
             return
