@@ -525,7 +525,8 @@ class Replica:
                 self._early[position] = (sender, pay)
             return
         slot = window.open(position)
-        if sender != pay.lane:  # its owner says it once, others only if they are asked
+        # Others say it only if they are asked. Its owner repeats it to one that cannot promise.
+        if sender != pay.lane or (self.vow.silent and slot.payload is not None):
             self._stuck.answered(self.now, is_new=slot.payload is None)
         if slot.decided is None:
             self.agreement.accept(slot, pay.payload, pay.held)

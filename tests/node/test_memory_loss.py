@@ -348,3 +348,22 @@ def test_a_state_is_taken_on_an_empty_log() -> None:
     run_until_all_speak(cluster)
     assert 1 in cluster.installed
     assert cluster.value(1, b"small") == b"19"
+
+
+def test_a_batch_that_waits_for_a_majority_is_seldom_sent_to_it_again(monkeypatch):
+    """It cannot say that it has the batch, so each of its questions brings that once more."""
+    cluster = begun(3, 1, 2)
+    cluster.crash(2)
+    cluster.crash(1)
+    cluster.wipe(1)
+    cluster.start(1)
+    cluster.submit(0, Put(b"open", large(7)))
+    cluster.run(2.0)
+    sent, post = [], cluster.post
+    monkeypatch.setattr(cluster, "post", lambda frame: (sent.append(frame), post(frame)))
+    cluster.run(2.0)
+    messages = [each for _, _, *frame in sent for each in wire.decode(*frame, 3)]
+    assert 1 <= sum(isinstance(each, Pay) for each in messages) <= 3
+    cluster.start(2)
+    cluster.run(3.0, lambda: 1 in speaking(cluster))
+    assert speaking(cluster) == [0, 1, 2]

@@ -7,6 +7,7 @@ from racos.mvcc.command import DeleteRange, LeaseGrant, LeaseRevoke, Put, Range,
 from racos.mvcc.errors import LeaseNotFound
 from racos.mvcc.members.commands import MemberLeave, MemberPromote
 from racos.mvcc.members.errors import TooFewMembers
+from racos.node.growth.deputy import Deputy
 from racos.node.peers import wire
 from racos.node.peers.relay_messages import TAG_BYTES, ReadAnswer, ReadAsk, Relayed
 from racos.pb import batch_pb2 as pb
@@ -200,6 +201,29 @@ def test_a_write_that_is_declined_goes_to_another_voter(lonely):
     for other in {1, 2, 3} - {lonely}:
         cluster.split(lonely, other)
     assert cluster.do(spare, Put(b"a", b"")).revision == 2
+
+
+@pytest.mark.slow
+def test_a_write_that_is_declined_again_and_again_is_sent_ever_more_rarely(monkeypatch):
+    cluster, spare = with_one_more(3)
+    sent, on_message = [], Deputy.on_message
+
+    def noted(deputy, peer, message, now):
+        sent.append(now)
+        on_message(deputy, peer, message, now)
+
+    monkeypatch.setattr(Deputy, "on_message", noted)
+    for _ in range(2):
+        for pair in ((1, 2), (1, 3), (2, 3)):
+            cluster.split(*pair)
+        sent.clear()
+        outcome = cluster.submit(spare, Put(b"a", b""))
+        cluster.run(1.4)
+        assert len(sent) <= 12
+        assert sent[1] - sent[0] < 0.02
+        cluster.heal()
+        assert cluster.run(0.3, outcome.done)
+        assert outcome.error is None
 
 
 def test_a_write_that_has_missed_its_generation_is_made_in_the_next():

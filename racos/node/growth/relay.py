@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from racos.node.driver import Driver
 
 IN_FLIGHT: Final = 2  # at one deputy: it has room for its own batches beside these
-PAUSE_SECONDS: Final = 0.01  # after a batch was declined
+PAUSE_SECONDS: Final = 0.01  # after a batch was declined; doubled until one is decided
+PAUSE_SECONDS_MAX: Final = 0.2
 SLOW_SECONDS: Final = 0.3  # without an answer: the next voter is asked from then on
 GONE_SECONDS: Final = 1.0  # for the batch of a deputy that has fallen silent to turn up
 
@@ -44,6 +45,7 @@ class Relay:
         "_count",
         "_deputy",
         "_driver",
+        "_pause",
         "_paused_until",
         "_seed",
         "_sent",
@@ -57,6 +59,7 @@ class Relay:
         self._count = 0
         self._sent: dict[bytes, _Sent] = {}  # by tag
         self._deputy = driver.member_id % settings.quorum.total
+        self._pause = PAUSE_SECONDS
         self._paused_until = -inf
 
     def __bool__(self) -> bool:
@@ -132,12 +135,18 @@ class Relay:
             self._driver.replica.barrier.answer(sender, message.number, message.frontier - 1)
         elif (sent := self._sent.pop(message.tag, None)) is not None:
             self._driver.batcher.put_back(sent.proposal)
-            self._deputy, self._paused_until = sent.deputy + 1, now + PAUSE_SECONDS
+            self._deputy = sent.deputy + 1
+            if now >= self._paused_until:  # else it was sent with one that came back just now
+                self._paused_until = now + self._pause
+                self._pause = min(2 * self._pause, PAUSE_SECONDS_MAX)
 
     def replies(self, descriptor: bytes) -> Sequence[Reply] | None:
         """Who waits here for this decided batch."""
         sent = self._sent.pop(descriptor[-TAG_BYTES:], None)
-        return None if sent is None else sent.proposal.replies
+        if sent is None:
+            return None
+        self._pause = PAUSE_SECONDS
+        return sent.proposal.replies
 
     def sweep(self, now: float) -> None:
         """Answer who has waited too long: what becomes of their writes is not known."""
