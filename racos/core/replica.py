@@ -526,7 +526,7 @@ class Replica:
             return
         slot = window.open(position)
         # Others say it only if they are asked. Its owner repeats it to one that cannot promise.
-        if sender != pay.lane or (self.vow.silent and slot.payload is not None):
+        if sender != pay.lane or (slot.payload is not None and self._is_missed()):
             self._stuck.answered(self.now, is_new=slot.payload is None)
         if slot.decided is None:
             self.agreement.accept(slot, pay.payload, pay.held)
@@ -536,6 +536,10 @@ class Replica:
             slot.payload, slot.stored = pay.payload, pay.held
         elif not slot.decided and sender == pay.lane:
             self._repeater.say_nulls(slot)
+
+    def _is_missed(self) -> bool:
+        """Whether this replica is silent, and the others are too few to decide without it."""
+        return self.vow.silent and self.peers.suspected(self.now).bit_count() >= self.quorum.faults
 
     def _handle_state(self, sender: int, state: State) -> None:
         for slot in self._undecided(sender, state, []):

@@ -135,10 +135,8 @@ class Relay:
             self._driver.replica.barrier.answer(sender, message.number, message.frontier - 1)
         elif (sent := self._sent.pop(message.tag, None)) is not None:
             self._driver.batcher.put_back(sent.proposal)
-            self._deputy = sent.deputy + 1
-            if now >= self._paused_until:  # else it was sent with one that came back just now
-                self._paused_until = now + self._pause
-                self._pause = min(2 * self._pause, PAUSE_SECONDS_MAX)
+            self._deputy, self._paused_until = sent.deputy + 1, now + self._pause
+            self._pause = min(2 * self._pause, PAUSE_SECONDS_MAX)
 
     def replies(self, descriptor: bytes) -> Sequence[Reply] | None:
         """Who waits here for this decided batch."""
