@@ -3,6 +3,7 @@ it of leases. While nothing happens it does not keep them awake."""
 
 import pytest
 
+from racos.core.messages import Beat
 from racos.mvcc.command import LeaseGrant, Put
 from racos.node.driver import Driver
 from tests.node.test_proof import spoil_state, told
@@ -85,7 +86,7 @@ def test_after_it_was_cut_off_leases_have_the_time_that_the_voters_give_them(vot
     assert here == pytest.approx(there, abs=0.2)
 
 
-def test_its_signs_of_life_wake_no_voter_but_its_writes_do(monkeypatch):
+def test_its_signs_of_life_wake_no_voter_unless_it_has_moved_on(monkeypatch):
     cluster, spare = with_one_more(1)
     wakes, on_frame = [], Driver.on_frame
 
@@ -98,6 +99,7 @@ def test_its_signs_of_life_wake_no_voter_but_its_writes_do(monkeypatch):
     cluster.run(4.0)
     assert len(wakes) > 40
     assert sum(wakes) == 2, "to compare states"
-    cluster.submit(spare, Put(b"a", b""))
-    cluster.run(0.01)
-    assert sum(wakes) > 2
+    for frontier, is_news in ((1000, True), (1000, False), (1001, True)):
+        cluster.driver(spare).tell(0, Beat(0, frontier, 0, 0, back=False))
+        cluster.step()
+        assert wakes[-1] == is_news

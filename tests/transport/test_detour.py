@@ -6,13 +6,14 @@ The first member knows a port of the last one on which nobody listens, until a t
 import asyncio
 import logging
 import os
+import socket
 from contextlib import asynccontextmanager
 
 import pytest
 
 from cluster.spec import free_ports
 from racos.transport.frame import Decoder, encode
-from racos.transport.handshake import Self
+from racos.transport.handshake import HANDSHAKE_BYTES_MAX, Self
 from tests.tls.pki import Pki
 from tests.transport.test_tcp import CLUSTER, Node, hang_up
 from tests.transport.test_tls import member
@@ -45,11 +46,11 @@ class Site:
         return first, third, last
 
     @asynccontextmanager
-    async def call(self, lane, hello):
+    async def call(self, lane, *headers):
         """The answer's frames; none if the connection ends instead."""
         reader, writer = await asyncio.open_connection("127.0.0.1", self.ports[lane])
         try:
-            writer.writelines(encode(hello))
+            writer.writelines([piece for header in headers for piece in encode(header)])
             yield Decoder().feed(await asyncio.wait_for(reader.read(1000), 5))
         finally:
             await hang_up(writer)
@@ -155,11 +156,68 @@ async def test_the_member_is_found_that_reaches_it_directly(site, able, monkeypa
     await site.nodes[0].wait_up(3)
 
 
-async def test_a_member_that_is_down_fills_no_log(site, caplog):
+async def test_the_nearest_member_is_asked_first(site, monkeypatch, caplog):
+    monkeypatch.setattr("racos.transport.connection.Outgoing.least_trip", lambda way: 9 - way.lane)
+    await site.add(3, 4)
+    for lane in (1, 2):
+        await (await site.add(lane, 4)).wait_up(3)
+    first = await site.add(0)
+    await first.wait_up(1, 2)
+    site.ports[3] = site.closed
+    first.mesh.arrange(0, [(id_, [site.url(lane)]) for lane, id_ in enumerate(IDS)])
+    await first.wait_up(3)
+    assert "peer.detour lane=3 through_lane=2" in caplog.messages
+
+
+async def test_a_member_that_came_later_is_asked_too(site):
+    first = await site.add(0, misses=2)
+    await attempts(first, 2, 2)
+    first.mesh.arrange(0, [(id_, [site.url(lane)]) for lane, id_ in enumerate(IDS)])
+    for lane in (2, 3):
+        await site.add(lane, 4)
+    await first.wait_up(2)
+    assert first.peer(2).by_detour
+
+
+async def test_a_member_that_is_down_fills_no_log_and_is_seldom_sought(site, caplog, monkeypatch):
+    monkeypatch.setattr("racos.transport.detour.AGAIN_SECONDS", 60.0)
+    asked = []
+    monkeypatch.setattr(Self, "ends_of", lambda own, _hello: asked.append(own.lane))
     first, _ = await site.add(0), await site.add(1)
+    await until(lambda: 1 in asked)
     await attempts(first, 2)
-    assert first.events == [("up", 1)]
+    assert asked.count(1) == 1
     assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
+
+
+async def test_one_that_takes_connections_and_hangs_up_is_not_sought(site):
+    await site.add(2)
+    await site.add(1)
+    with socket.create_server(("127.0.0.1", site.closed)) as listener:
+        listener.setblocking(False)
+        first = await site.add(0, misses=2)
+        for _ in range(5):
+            taken, _ = await asyncio.wait_for(asyncio.get_running_loop().sock_accept(listener), 5)
+            taken.close()
+        assert ("up", 2) not in first.events
+
+
+async def test_none_is_sought_for_a_second_network_that_is_lost(site):
+    await site.add(2, advertise=[site.url(2), f"http://127.0.0.2:{site.closed}"])
+    await site.add(1)
+    first = await site.add(0)
+    await first.wait_up(1, 2)
+    await until(lambda: first.peer(2).lacks_network)
+    first.events.clear()
+    await attempts(first, 2)
+    assert first.events == []
+
+
+def test_the_longest_hello_has_room_for_it():
+    url = "http://127.0.0.1:1"
+    own = Self(CLUSTER, 0, IDS, urls=[url])
+    own = own._replace(urls=[url + "/" * (HANDSHAKE_BYTES_MAX - len(own.hello(2)))])
+    assert len(own.detour(2)) <= len(own.hello(2)) == HANDSHAKE_BYTES_MAX
 
 
 async def test_all_addresses_are_tried_first(site, caplog):
@@ -226,6 +284,13 @@ async def test_nothing_else_is_passed_on(site, hello):
     await nodes[1].wait_up(0, 2)
     async with site.call(1, hello) as answers:
         assert answers == []
+
+
+async def test_a_frame_before_the_welcome_is_dropped(site):
+    _, _, last = await site.chain()
+    async with site.call(1, Self(CLUSTER, 0, IDS).detour(2), b"early") as (welcome,):
+        assert Self(CLUSTER, 0, IDS).check_welcome(welcome.header, 2)
+    assert last.frames == []
 
 
 async def test_a_second_one_between_the_same_two_ends_the_first(site, monkeypatch):
