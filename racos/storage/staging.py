@@ -3,10 +3,12 @@
 The new one is complete and durable as `index.new` before anything moves; then two renames. So
 whatever a crash leaves tells what to do: with no `index`, the second rename is still to come.
 One that cannot be opened is `index.unusable` while a start tries to rebuild it from the log.
+One whose files RocksDB might wrongly delete has links to them in `index.kept` during a start.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 from racos.storage.disk import OsDisk
@@ -16,12 +18,12 @@ __all__ = ["INDEX_FOLDER", "INDEX_FOLDERS", "IndexPlace", "index_path"]
 
 INDEX_FOLDER = "index"
 # It, and all that a crash may leave beside it.
-INDEX_FOLDERS = tuple(INDEX_FOLDER + suffix for suffix in ("", ".new", ".old", ".unusable"))
+INDEX_FOLDERS = tuple(INDEX_FOLDER + end for end in ("", ".new", ".old", ".unusable", ".kept"))
 
 
 def index_path(data_dir: Path) -> Path:
     """Where the index is that a start would open, once it has seen to what a crash interrupted."""
-    path, new, old, unusable = (data_dir / name for name in INDEX_FOLDERS)
+    path, new, old, unusable, _ = (data_dir / name for name in INDEX_FOLDERS)
     if unusable.exists():
         return unusable
     if path.exists() or not old.exists():
@@ -41,6 +43,7 @@ class IndexPlace:
         self._new = data_dir / f"{INDEX_FOLDER}.new"
         self._old = data_dir / f"{INDEX_FOLDER}.old"
         self._unusable = data_dir / f"{INDEX_FOLDER}.unusable"
+        self.kept = data_dir / f"{INDEX_FOLDER}.kept"
 
     def settle(self) -> None:
         """Finish, or undo, what a crash interrupted. Call it before the index is opened."""
@@ -69,6 +72,16 @@ class IndexPlace:
             self._unusable.rename(self._old)  # in one step: a part of it must not be put back
             self._sync()
             erase(self._old)
+
+    def keep_files(self) -> None:
+        """As they are now, until `kept` is erased. Those of an earlier call stay. OSError if they
+        cannot be linked."""
+        self.kept.mkdir(mode=0o700, exist_ok=True)
+        for file in self.path.iterdir():
+            with suppress(FileExistsError):
+                (self.kept / file.name).hardlink_to(file)
+        OsDisk(self.kept).sync_directory()
+        self._sync()
 
     def open(self) -> Index:
         """The index, made if there is none. ShelfError if it cannot be used."""

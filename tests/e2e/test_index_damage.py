@@ -16,9 +16,11 @@ import pytest
 from cluster.members import add, remove
 from cluster.spec import ClusterSpec, lay_out
 from cluster.supervisor import LocalCluster
+from racos.storage.index import OWNER
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client
 from tests.e2e.serving import refusal, serve, serving
+from tests.mqtt.processes import wait_until
 from tests.robustness.faults import wait_gone
 from tests.robustness.load import PATIENCE
 
@@ -96,6 +98,16 @@ def books_cut(index: Path) -> None:
         path.write_bytes(path.read_bytes()[:40])
 
 
+def books_break_off(index: Path) -> None:
+    """One bit, in the length of the first record that names a file."""
+    (path,) = index.glob("MANIFEST*")
+    data, at = bytearray(path.read_bytes()), 0
+    while (end := at + 7 + int.from_bytes(data[at + 4 : at + 6], "little")) < data.index(OWNER):
+        at = end
+    data[at + 5] ^= 0x20
+    path.write_bytes(data)
+
+
 def bytes_flipped(index: Path) -> None:
     rng = random.Random(1)
     for path in sorted(index.glob("*.sst")) + sorted(index.glob("*.blob")):
@@ -106,7 +118,9 @@ def bytes_flipped(index: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "harm", [gone, a_file_gone, all_files_cut, books_cut], ids=lambda harm: harm.__name__
+    "harm",
+    [gone, a_file_gone, all_files_cut, books_cut, books_break_off],
+    ids=lambda harm: harm.__name__,
 )
 def test_it_is_rebuilt_from_the_log(
     spec: ClusterSpec, data: Path, harm: Callable[[Path], None]
@@ -133,6 +147,31 @@ def test_an_index_that_is_the_only_copy_outlives_a_start_that_cannot_open_it() -
         cluster.wait_ready(PATIENCE)
         with channel(cluster.endpoint("n2")) as opened:
             assert Client(opened).range(key=b"k").kvs[0].value == b"from before"
+
+
+def test_so_do_its_files_if_their_list_breaks_off() -> None:
+    with LocalCluster(1, flags=["--segment-bytes=1048576", "--history-bytes=1048576"]) as cluster:
+        index, log = (cluster.data_path("n1") / name for name in ("index", "log"))
+        first = min(log.glob("*.log"))
+        with channel(cluster.endpoint("n1")) as opened:
+            for number in range(2 * VALUES):
+                Client(opened).put(key=b"%d" % number, value=value(number))
+        wait_until(lambda: not first.exists(), "the log's cleaning")
+        cluster.stop("n1")
+        (books,) = index.glob("MANIFEST*")
+        sound = books.read_bytes()
+        books_break_off(index)
+        for _ in range(2):
+            cluster.start("n1")
+            wait_gone(cluster, ["n1"], PATIENCE)
+        assert "index.kept" in cluster.log_path("n1").read_text()
+        shutil.rmtree(index)
+        index.with_suffix(".kept").rename(index)
+        books.write_bytes(sound)
+        cluster.start("n1")
+        cluster.wait_ready(PATIENCE)
+        with channel(cluster.endpoint("n1")) as opened:
+            assert Client(opened).range(key=b"0").kvs[0].value == value(0)
 
 
 def test_an_older_copy_is_brought_up_to_date(spec: ClusterSpec, pristine: Path, data: Path) -> None:

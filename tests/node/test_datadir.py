@@ -327,3 +327,17 @@ def test_the_vow_is_the_first_file(tmp_path: Path) -> None:
     (tmp_path / LOG_FOLDER / "durable.mark").unlink()
     shutil.rmtree(tmp_path / "index")
     assert started(datadir(tmp_path)) == written
+
+
+def test_a_torn_list_of_files_stops_no_start_where_nothing_can_be_linked(
+    tmp_path, monkeypatch, caplog
+):
+    def refused(*_):
+        raise PermissionError(1, "Operation not permitted")
+
+    started(datadir(tmp_path))
+    (books,) = (tmp_path / "index").glob("MANIFEST*")
+    books.write_bytes(books.read_bytes() + b"to")
+    monkeypatch.setattr(Path, "hardlink_to", refused)
+    started(datadir(tmp_path))
+    assert "they cannot be kept: Operation not permitted" in caplog.text

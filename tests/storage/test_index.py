@@ -24,6 +24,7 @@ from racos.storage import index as index_module
 from racos.storage import longstep
 from racos.storage.frozen import FrozenIndex, thaw
 from racos.storage.index import Index, erase, means_damage
+from racos.storage.manifest import breaks_off
 
 
 @pytest.fixture
@@ -540,7 +541,11 @@ def test_books_of_many_blocks_open_also_with_an_unfinished_write(tmp_path):
         index.commit()
         index.durable(0)
     (books,) = tmp_path.glob("MANIFEST*")
-    books.write_bytes(books.read_bytes() + bytes(512) + key[:512])
+    assert not breaks_off(tmp_path)
+    sound = books.read_bytes()
+    for cut in (sound[: 32 << 10], sound[:-1], sound + sound[:3], sound + bytes(512) + key[:512]):
+        books.write_bytes(cut)
+        assert breaks_off(tmp_path)
     with contextlib.closing(open_index(tmp_path)) as index:
         assert index.get(key) == b"v"
 

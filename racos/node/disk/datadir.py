@@ -24,9 +24,10 @@ from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
 from racos.storage.disk import Disk, DiskSpace, OsDisk, ReadOnlyDisk
 from racos.storage.identity import IDENTITY_NAME, IdentityError
-from racos.storage.index import DAMAGED, Index, may_pass, means_damage
+from racos.storage.index import DAMAGED, Index, erase, may_pass, means_damage
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
+from racos.storage.manifest import breaks_off
 from racos.storage.segment import first_header, segment_name
 from racos.storage.staging import INDEX_FOLDER, INDEX_FOLDERS, IndexPlace
 from racos.storage.vow import VowFile, open_vow
@@ -107,9 +108,20 @@ class DataDir:
         self._written = (0, 0, 0)
         self.room = Room(partial(self._space, disk), ballast, lambda: self.log.written_bytes)
         self.place.memtable_bytes = sizes.memtable
+        if breaks_off(self.place.path):
+            self._keep_index()
         self.index = self.place.open()
         self.index.may_flush = self.room.may_flush
         return self.index
+
+    def _keep_index(self) -> None:
+        """Only a start shows whether the log has what the files have that are no longer listed."""
+        try:
+            self.place.keep_files()
+            fate = f"they are kept in {self.place.kept} until a start succeeds"
+        except OSError as error:  # a crash is far likelier than damage, and must not stop a start
+            fate = f"they cannot be kept: {error.strerror}"
+        log.warning("index.list_cut its list of files breaks off, by a crash or damage; %s", fate)
 
     def _space(self, disk: Disk) -> DiskSpace:
         """OSError if the next start would not find the file that the log is written to: writes to
@@ -169,6 +181,7 @@ class DataDir:
         """A start on what `open` gave has succeeded."""
         self._unusable = None
         self.place.discard_shelved()
+        erase(self.place.kept)
 
     def _is_damage(self, error: Exception) -> bool:
         """Of an index; not what another start, or more room on the disk, would cure."""
