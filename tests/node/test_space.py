@@ -48,6 +48,7 @@ def test_segments_of_dead_batches_go_and_the_log_starts_again() -> None:
         site.drop(position)
     site.clean(PAST_GRACE)
     assert not set(first) & set(site.log.segments)
+    assert not set(first) & {*site.keeper.catalog.live, *site.keeper.catalog.serving}
     assert len(site.log.segments) <= 3
     assert site.keeper.statistics().removed_segments >= 4
     site.check()

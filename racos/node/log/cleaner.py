@@ -196,6 +196,7 @@ class Cleaner:
             return
         for number in going:
             del self._condemned[number]
+            del self._catalog.live[number], self._catalog.serving[number]
             self._given_up.pop(number, None)
             self._removed_bytes += self._log.segment_size(number)
         self._removed_segments += len(going)
