@@ -82,8 +82,7 @@ async def test_packets_that_one_member_loses_are_soon_sent_again() -> None:
     took = sorted((each.end - each.begin) / 1e9 for each in load.operations)
     print(f"{len(took)} calls, 99 % within {took[-len(took) // 100]:.3f} s")
     if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) >= (6, 15):
-        # Mostly 0.04 to 0.08. By Linux's default each loss would cost 0.2.
-        assert_time(took[-len(took) // 100], 0.15, "all but the slowest of 100 calls, seconds")
+        assert_time(took[-len(took) // 100], 0.1, "all but the slowest of 100 calls, seconds")
 
 
 def test_a_long_list_does_not_take_a_round_trip_for_each_part() -> None:
