@@ -129,6 +129,17 @@ async def test_it_ends_with_either_of_the_others_and_comes_back_with_it(site, la
     await nodes[0].wait_up(2)
 
 
+async def test_a_wrong_byte_is_named_by_the_third_and_not_passed_on(site, caplog):
+    first, _, last = await site.chain()
+    first.events.clear()
+    first.mesh._peers[2].sink.write(b"".join(encode(b"right")).replace(b"right", b"wrong"))
+    await first.wait(lambda: ("up", 2) in first.events)
+    assert first.mesh.send(2, b"next")
+    await last.wait(lambda: last.frames)
+    assert last.frames == [(0, b"next", [])]
+    assert "peer sent bad bytes: frame body damaged" in caplog.text
+
+
 async def test_nothing_goes_to_a_member_that_has_left(site):
     first, _, last = await site.chain()
     first.mesh.occupy(2, 0, [])
