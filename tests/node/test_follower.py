@@ -6,7 +6,7 @@ import pytest
 from racos.core.messages import Beat
 from racos.mvcc.command import LeaseGrant, Put
 from racos.node.driver import Driver
-from tests.node.test_proof import spoil_state, told
+from tests.node.test_proof import spoil, spoil_state, told
 from tests.node.test_relay import with_one_more
 
 
@@ -24,6 +24,18 @@ def test_a_state_that_goes_wrong_while_it_runs_is_replaced(voters, wants_vote):
     assert cluster.run(3.0, lambda: is_rid_of_it(cluster, spare))
     assert cluster.value(spare, b"a") == b"right"
     assert told(cluster, "differ") == told(cluster, f"m{spare} state.wrong") != []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("voters", [1, 3])
+def test_an_index_that_does_not_add_up_is_replaced(voters):
+    cluster, spare = with_one_more(voters)
+    cluster.do(1, Put(b"a", b"right"))
+    cluster.run(1.0)
+    spoil(cluster.members[spare].shelf, b"a")
+    assert cluster.run(10.0, lambda: told(cluster, "does not add up"))
+    assert cluster.run(3.0, lambda: is_rid_of_it(cluster, spare))
+    assert cluster.value(spare, b"a") == b"right"
 
 
 def test_beside_one_voter_it_shows_nothing_before_they_have_compared():

@@ -28,6 +28,7 @@ class Proof:
         "_applier",
         "_begun_at",
         "_hide",
+        "_is_only_voter",
         "_keeper",
         "_shelf",
         "_show",
@@ -51,6 +52,7 @@ class Proof:
         show: Callable[[], None],
     ) -> None:
         self._total = common.quorum.total
+        self._is_only_voter = common.quorum.everyone == 1 << common.me
         self._shelf = shelf = common.shelf
         self._applier = applier
         self._keeper = keeper
@@ -77,7 +79,7 @@ class Proof:
         self._applier.note_again()
         if not comparison.right and not self.rereading.tick(now):
             why = "the index does not add up to what was written to it"
-            if self._total == 1:
+            if self._is_only_voter:
                 self._shelf.condemn(why)
             comparison.condemn(~comparison.wrong & (1 << self._total) - 1, why)
         comparison.tick(now, connected)
