@@ -29,6 +29,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reaches a member through a third one only"
+      - alert: RacosMemberUnsteady
+        # To the one whose network flaps, any other may look so.
+        expr: sum by (job, member) (racos_peer_unsteady{job=~"racos.*"}) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} falls silent again and again"
       - alert: RacosAlarm
         expr: max by (job) (racos_alarms{job=~"racos.*"}) > 0
         labels: {severity: critical}

@@ -55,14 +55,17 @@ class Peers:
         "_slow_until",
         "ahead",
         "blames",
+        "excused_at",
         "far",
         "frontiers",
+        "lapsed",
         "late",
         "me",
         "slower",
         "suspect_after",
         "total",
         "trips",
+        "unsteady",
         "wholes",
     )
 
@@ -95,6 +98,9 @@ class Peers:
         self._returning = 0  # bit set of those that were away, and have not caught up since
         self._laps: dict[int, _Lap] = {}  # of each of them
         self.late = 0  # bit set of those that are heard, but say nothing of their open rounds
+        self.unsteady = 0  # bit set of those that fall silent again and again (racos.core.lapses)
+        self.lapsed = 0  # those of them that are silent now
+        self.excused_at = now  # a silence that had begun by then may be this replica's own fault
         # The node says these three; they count from the next tick on.
         self.slower = 0  # bit set of those with much slower disks
         self.far = 0  # likewise of those far from a quorum, or often paused, while others are not
@@ -107,6 +113,14 @@ class Peers:
         if self._absent >> peer & 1:
             self._absent_at = None
         self._down[peer] = False
+
+    def heard_at(self, peer: int) -> float:
+        return self._heard[peer]
+
+    def is_to_blame(self, peer: int) -> bool:
+        """For its silence: not if it is known to be away, or if this replica was."""
+        is_away = self._down[peer] or self._silent >> peer & 1
+        return not is_away and self._heard[peer] > self.excused_at
 
     def hears_part(self, peer: int, now: float) -> None:
         """A long message of it is coming by a narrow way; all else that it says is behind that."""
@@ -178,7 +192,7 @@ class Peers:
     def follow_returns(self, now: float) -> None:
         """Who was away is heard again long before it can take part. It has caught up when it gets
         to where this replica was a moment ago: to where it is, it never gets under load."""
-        away = self.suspected(now) | self._behind
+        away = self.suspected(now) | self._behind | self.lapsed
         own = self.frontiers[self.me]
         for peer in bits(away | self._returning):
             if away >> peer & 1:
@@ -217,7 +231,7 @@ class Peers:
 
     def forgive(self, now: float) -> None:
         """This replica itself was paused: the silence was its own."""
-        self._heard = [now] * self.total
+        self._heard, self.excused_at = [now] * self.total, now
         self._beat_at = [None] * self.total
         self._absent_at = None
 
@@ -226,6 +240,10 @@ class Peers:
         self._slow_until[peer] = now + self._penalty[peer]
         self.blames, self._absent_at = True, None
         self._penalty[peer] = min(2 * self._penalty[peer], PENALTY_SECONDS_MAX)
+
+    def mark_slow_until(self, peer: int, until: float) -> None:
+        self._slow_until[peer] = max(self._slow_until[peer], until)
+        self._absent_at = None
 
     def note_late(self, peer: int, *, is_late: bool) -> None:
         """It has neither used nor passed over a round that all waited for, as when its disk does

@@ -160,6 +160,7 @@ class Replica:
         if self.leases is not None and self.leases.is_over:
             self.leases = None
         self.peers.note_own_frontier(self.window.frontier)
+        self._stuck.follow_lapses(now, self.highest_round)
         self.peers.follow_returns(now)
         self.outbox.overdue()
         self.agreement.tick()
@@ -601,6 +602,8 @@ class Replica:
         self._answer(sender, reply.number, reply.position)
 
     def _handle_lease_ask(self, sender: int, ask: LeaseAsk) -> None:
+        if self.peers.unsteady >> sender & 1:
+            return  # writes would wait for the end of its lease in each lapse
         if self.leases is not None and not self.vow.silent:
             self.leases.asked(sender, ask)
 

@@ -9,6 +9,7 @@ and nobody asks again before an answer can be here, or while a long message is a
 from __future__ import annotations
 
 from racos.core.agreement import Agreement
+from racos.core.lapses import Lapses
 from racos.core.messages import Ask
 from racos.core.nulls import Nulls
 from racos.core.outbox import ALL, Outbox
@@ -30,6 +31,7 @@ class Stuck:
         "_asked_for",
         "_at",
         "_first_asked_at",
+        "_lapses",
         "_nulls",
         "_outbox",
         "_pause",
@@ -55,11 +57,20 @@ class Stuck:
         self._agreement = agreement
         self._nulls = nulls
         self._outbox = outbox
+        self._lapses = Lapses(settings, peers)
         self._at = -1  # the frontier that was looked at
         self._since = self._asked_at = now
         self._asked_for = -1  # the frontier then
         self._first_asked_at: float | None = None  # since something new came
         self._pause = settings.ask_every  # between two questions
+
+    def follow_lapses(self, now: float, highest_round: int) -> None:
+        """Time has passed. Before it is asked who is idle, lest that takes a tick more."""
+        is_open = self._window.round <= highest_round
+        stood = now - self._since if is_open and self._window.frontier == self._at else 0.0
+        if self._lapses.tick(now, stood, is_open=is_open):
+            # Answers were late by its lapses, not by load; and others may still hear it.
+            self._pause, self._first_asked_at = self._settings.ask_every, None
 
     def tick(self, now: float, highest_round: int, *, blames: bool = True) -> None:
         """Time has passed; `highest_round` is the highest seen in use. `blames`: the owner of the

@@ -22,6 +22,7 @@ class Trips:
     __slots__ = (
         "_asked_at",
         "_awaited",
+        "_interrupted",
         "_number",
         "_times",
         "_unsure",
@@ -35,6 +36,7 @@ class Trips:
         self._ways: list[deque[float]] = [deque(maxlen=WAY_SAMPLES) for _ in range(total)]
         self._awaited = 0  # bit set of those that have not answered the last question
         self._unsure = 0  # and of those whose answer may be to the one before (Karn's rule)
+        self._interrupted = 0  # and of those whose answer will tell nothing of a round trip
         # When the last frame came. A replica's clock only moves with its ticks.
         self.heard_at = -inf
         self._number = 0
@@ -55,10 +57,14 @@ class Trips:
         if self.due(now):
             self._unsure = self._awaited if number == self._number else 0
             self._awaited = (1 << len(self._times)) - 1
-            self._number, self._asked_at = number, now
+            self._number, self._asked_at, self._interrupted = number, now, 0
+
+    def interrupted(self, peer: int) -> None:
+        """Nothing gets through to it just now."""
+        self._interrupted |= 1 << peer
 
     def answered(self, peer: int, number: int, now: float) -> None:
-        if number != self._number:
+        if number != self._number or self._interrupted >> peer & 1:
             return
         seconds = max(now, self.heard_at) - self._asked_at
         if seconds < AGAIN_SECONDS:

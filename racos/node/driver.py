@@ -929,6 +929,7 @@ class Driver:
         if own != said:
             self._greet(own)
         self._stragglers.judge(self.hellos | {self.me: own}, live, self.replica.peers)
+        self._stragglers.report_unsteady(self.replica.peers.unsteady)
         # Rounds leap with each batch of a far one: who is told late would be a window behind.
         self._outbound.holds = not self.replica.peers.far
 
@@ -982,7 +983,13 @@ class Driver:
             or self.values.active
             or self.proof.rereading.active
             or self._has_parts(self._ticked_at)
+            or self._is_in_a_round()
         )
+
+    def _is_in_a_round(self) -> bool:
+        """Others may wait until this member, too, gives up on a silent one."""
+        is_open = self.votes and self.replica.window.round <= self.replica.highest_round
+        return is_open and self.live(self._ticked_at).bit_count() >= self.quorum.answers
 
     @property
     def is_late(self) -> bool:

@@ -14,6 +14,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from racos.core.peers import Peers
+from racos.core.quorum import bits
 from racos.core.settings import Settings
 from racos.node.peers.wire import Hello
 from racos.node.ports import World
@@ -50,6 +51,7 @@ class Stragglers:
         "_measured_at",
         "_settings",
         "_trips",
+        "_unsteady",
         "_world",
         "_writes",
     )
@@ -62,6 +64,7 @@ class Stragglers:
         self._writes: Writes | None = None  # then
         self._has_most_writes = False
         self._is_the_disk = False  # that its pauses come from
+        self._unsteady = 0  # `Peers.unsteady`, as the log has it
 
     def own(self, hello: Hello, live: int, writes: Writes, now: float) -> Hello:
         """With this member's times as they are now."""
@@ -101,6 +104,12 @@ class Stragglers:
         if far >> me & 1:
             most = int(_AHEAD_SHARE * self._settings.rounds_max)
             peers.ahead = min(trips[me] // _ROUND_MICROS, most)
+
+    def report_unsteady(self, unsteady: int) -> None:
+        for lane in bits(unsteady ^ self._unsteady):
+            event = "peer.unsteady" if unsteady >> lane & 1 else "peer.steady"
+            self._world.report(f"{event} lane={lane}")
+        self._unsteady = unsteady
 
     def reasons(self, own: Hello | None, peers: Peers) -> dict[str, bool]:
         """For which of them this member is not waited for."""

@@ -27,6 +27,7 @@ WELL = {
     "etcd_server_has_leader": "1",
     "racos_peer_network_lost": "0",
     "racos_peer_detour": "0",
+    "racos_peer_unsteady": "0",
     "racos_alarms": "0",
     "racos_audits_differing_total": "0",
     "etcd_mvcc_db_total_size_in_use_in_bytes": "100",
@@ -79,6 +80,12 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
         ),
         pytest.param({"n1": {"racos_peer_network_lost": "1"}}, ["RacosNetworkLost"], id="network"),
         pytest.param({"n1": {"racos_peer_detour": "1"}}, ["RacosLinkBroken"], id="detour"),
+        pytest.param({"n1": {"racos_peer_unsteady": "1"}}, [], id="unsteady to one"),
+        pytest.param(
+            {name: {"racos_peer_unsteady": "1"} for name in ("n1", "n2")},
+            ["RacosMemberUnsteady"],
+            id="unsteady to two",
+        ),
         pytest.param({"n1": {"racos_alarms": "1"}}, ["RacosAlarm"], id="alarm"),
         pytest.param(
             {"n1": {"racos_audits_differing_total": f"0+1x{MINUTES}"}},

@@ -16,11 +16,11 @@ from racos.core.trips import AGAIN_SECONDS, SAMPLES
 from tests.robustness.links import DistantCluster, DistantEtcd
 
 
-def measure(cluster, workload, prefix=()):
+def measure(cluster, workload, prefix=(), seconds=3):
     words = [*prefix, sys.executable, "-m", "cluster.cli", "bench", "compare"]
     words += ["--workload", workload]
     words += ["--endpoints", ",".join(cluster.endpoints()), "--output", "json"]
-    words += ["--repetitions", "1", "--seconds", "3", "--warm-up", "2"]
+    words += ["--repetitions", "1", "--seconds", str(seconds), "--warm-up", "2"]
     done = subprocess.run(words, capture_output=True, text=True, timeout=300, check=False)
     if done.returncode:
         raise SystemExit(done.stderr)

@@ -12,6 +12,7 @@ import http.client
 import shutil
 import socket
 import subprocess
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
@@ -110,6 +111,14 @@ class Networked(Supervisor):
         for place, name in enumerate(self.names, 1):
             state = "on" if name in names else "off"
             self._switch.ip(f"link set p0x{place} type bridge_slave isolated {state}")
+
+    def interrupt(self, name: str, seconds: float) -> None:
+        """Its frames in the first network are lost for so long, and nobody is told."""
+        assert self._switch is not None
+        port = f"p0x{self.names.index(name) + 1}"
+        self._switch.ip(f"link set {port} nomaster")
+        time.sleep(seconds)
+        self._switch.ip(f"link set {port} master br0")
 
     def move_away(self, name: str, seconds: float) -> LongWire:
         """Its frames in the first network take so long, each way."""

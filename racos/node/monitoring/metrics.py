@@ -61,12 +61,19 @@ class NodeCollector(Collector):
         detour = GaugeMetricFamily(
             "racos_peer_detour", "Whether a member is reached through a third.", labels=["member"]
         )
+        unsteady = GaugeMetricFamily(
+            "racos_peer_unsteady",
+            "Whether a member falls silent again and again, and so is given up sooner.",
+            labels=["member"],
+        )
+        unsteady_lanes = self._node.driver.replica.peers.unsteady
         for peer in self._node.mesh.statistics().peers:
             member = self._node.identity.members[peer.lane]
             if member.id:
                 lost.add_metric([member.name], peer.lacks_network)
                 detour.add_metric([member.name], peer.by_detour)
-        yield from (lost, detour)
+                unsteady.add_metric([member.name], unsteady_lanes >> peer.lane & 1)
+        yield from (lost, detour, unsteady)
 
     def _gauges(self, figures: Statistics) -> Iterator[Metric]:
         gauges = {
