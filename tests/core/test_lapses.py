@@ -120,3 +120,8 @@ def test_after_a_lapse_its_promises_are_not_waited_for_as_long_again(lapse, mend
     assert view.peers.absent(view.now) == 0b10
     view.run(0.1)
     assert view.peers.absent(view.now) == 0
+
+
+def test_a_write_that_comes_amid_a_lapse_need_not_wait():
+    view = View().lapse_twice()
+    assert view.run(0.2, [1], is_open=False) == [pytest.approx(0.15, abs=0.011)]
