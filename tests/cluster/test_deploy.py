@@ -27,6 +27,7 @@ KUBERNETES = "1.33"
 WORDS = {
     "bool", "by", "histogram_quantile", "increase", "instance", "job", "le", "max", "or", "rate",
     "sum", "vector", "grpc_code", "grpc_method", "grpc_type", "up", "avg_over_time", "reason",
+    "member",
 }  # fmt: skip
 
 
