@@ -32,6 +32,7 @@ class Lapses:
     __slots__ = (
         "_brief",
         "_faults",
+        "_missed_at",
         "_open_since",
         "_peers",
         "_silent_from",
@@ -43,6 +44,7 @@ class Lapses:
         self._peers = peers
         self._faults = settings.quorum.faults
         self._silent_from = [-inf] * peers.total  # in its last lapse
+        self._missed_at = [-inf] * peers.total  # the last tick amid such a silence, of any cause
         self._ticked_at = -inf
         self._open_since = inf  # rounds have been open at each tick since
         self._turn = 0.0  # the longest time between two such ticks, fading
@@ -63,15 +65,16 @@ class Lapses:
 
     def _look(self, now: float) -> bool:
         peers, before = self._peers, self._peers.lapsed
-        for peer in bits(peers.unsteady):
-            if now - self._silent_from[peer] >= REMEMBERED_SECONDS:
-                peers.unsteady &= ~(1 << peer)
         overdue, long = self._silent(now)
         if long.bit_count() > self._faults:
             peers.excused_at = now  # it is this one that is cut off
         for peer in bits(long):
+            self._missed_at[peer] = now
             if peers.is_to_blame(peer):
                 self._note(peer, now)
+        for peer in bits(peers.unsteady):
+            if now - self._missed_at[peer] >= REMEMBERED_SECONDS:
+                peers.unsteady &= ~(1 << peer)
         silent = overdue | long
         peers.lapsed = silent & peers.unsteady if silent.bit_count() <= self._faults else 0
         return bool(peers.lapsed & ~before)

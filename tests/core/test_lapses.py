@@ -125,3 +125,16 @@ def test_after_a_lapse_its_promises_are_not_waited_for_as_long_again(lapse, mend
 def test_a_write_that_comes_amid_a_lapse_need_not_wait():
     view = View().lapse_twice()
     assert view.run(0.2, [1], is_open=False) == [pytest.approx(0.15, abs=0.011)]
+
+
+@pytest.mark.parametrize("disconnects", [False, True])
+def test_it_is_steady_only_after_it_has_been_heard_for_a_minute(disconnects):
+    view = View().lapse_twice()
+    if disconnects:
+        view.peers.became_down(1)
+    view.run(70, [1], tick=0.04)
+    assert view.peers.unsteady == 0b10
+    view.run(59, tick=0.04)
+    assert view.peers.unsteady == 0b10
+    view.run(2)
+    assert not view.peers.unsteady
