@@ -42,7 +42,7 @@ class EtcdMember:
         self._lock = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             self._take_lock(data_dir)
-            self.source = Source(path, skip_hash_check=True)
+            self.source = Source(path, skip_hash_check=True, is_strict=True)
             try:
                 state = self.source.state()
                 tail = read_tail(data_dir / "member" / "wal", state.applied_index)

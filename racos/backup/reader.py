@@ -1,8 +1,9 @@
 """Reads a bbolt database from a file, entry by entry, holding one page per level of the tree.
 
 A file from elsewhere is not trusted: every page's number, kind and bounds and the order of all keys
-are checked on the way, so damage is an error that names the page, never a wrong entry silently, and
-a tree that bites its own tail ends at the first key that comes again.
+are checked on the way, and that a page's entries follow each other without a gap. So such damage is
+an error that names the page, and a tree that bites its own tail ends at the first key that comes
+again. The bytes of keys and values have no checksum.
 """
 
 from __future__ import annotations
@@ -177,6 +178,8 @@ class Database:
             raise self._bad(f"{where}: a page of kind 0x{flags:x} in a tree")
         if not count or PAGE_HEAD_BYTES + count * ELEMENT_BYTES > len(data):
             raise self._bad(f"{where}: {count} children do not fit")
+        if BRANCH_ELEMENT.unpack_from(data, PAGE_HEAD_BYTES)[0] != count * ELEMENT_BYTES:
+            raise self._bad(f"{where}: it was not written with {count} children")
         for index in range(count):
             _, _, child = BRANCH_ELEMENT.unpack_from(data, PAGE_HEAD_BYTES + index * ELEMENT_BYTES)
             yield child
@@ -202,16 +205,21 @@ class Database:
         if len(data) < PAGE_HEAD_BYTES:
             raise self._bad(f"{where}: cut short")
         _, flags, count, _ = PAGE_HEAD.unpack_from(data)
-        if flags != LEAF or PAGE_HEAD_BYTES + count * ELEMENT_BYTES > len(data):
+        end = PAGE_HEAD_BYTES + count * ELEMENT_BYTES
+        if flags != LEAF or end > len(data):
             raise self._bad(f"{where}: not a sound leaf")
         for index in range(count):
             at = PAGE_HEAD_BYTES + index * ELEMENT_BYTES
             kind, position, key_bytes, value_bytes = LEAF_ELEMENT.unpack_from(data, at)
             start = at + position
+            if start != end:
+                raise self._bad(f"{where}: entry {index} of {count} is not in its place")
             middle, end = start + key_bytes, start + key_bytes + value_bytes
             if end > len(data) or not key_bytes:
                 raise self._bad(f"{where}: entry {index} does not fit")
             yield Entry(data[start:middle], data[middle:end], bool(kind & BUCKET_FLAG))
+        if not count and any(data[end : end + ELEMENT_BYTES]):
+            raise self._bad(f"{where}: it has an entry, but says that it has none")
 
     def _bad(self, reason: str) -> BadDatabase:
         return BadDatabase(f"{self._path}: damaged database file: {reason}")

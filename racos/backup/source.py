@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeVar
 from google.protobuf.message import DecodeError, Message
 
 from racos.backup.accounts import accounts_in
-from racos.backup.contents import KEYS, revision_key
+from racos.backup.contents import BUCKETS, GHOST, KEYS, revision_key
 from racos.backup.kind import HEAD_BYTES, not_a_backup
 from racos.backup.reader import BadDatabase, Database
 from racos.mvcc.auth.commands import Accounts
@@ -54,8 +54,17 @@ class State(NamedTuple):
 class Source:
     """A backup, open. Use as a context manager. Raises BackupError, BadDatabase or OSError."""
 
-    def __init__(self, path: str | os.PathLike[str], *, skip_hash_check: bool = False) -> None:
+    def __init__(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        skip_hash_check: bool = False,
+        is_strict: bool = False,
+    ) -> None:
+        """`is_strict`: also refuse what etcd itself never writes. A backup may have it, if it was
+        made of what was left, or by other tools."""
         self.path = os.fspath(path)
+        self._is_strict = is_strict
         found = os.stat(path)
         if stat.S_ISFIFO(found.st_mode):
             raise BadDatabase(
@@ -95,6 +104,12 @@ class Source:
         """See Database."""
         return self._database.transaction
 
+    @property
+    def cluster_version(self) -> str:
+        """Such as 3.5.0, whatever the last number of the release; empty if it is not noted."""
+        noted = dict(self._database.entries(b"cluster"))
+        return noted.get(b"clusterVersion", b"").decode(errors="replace")
+
     def entries(self) -> Iterator[tuple[bytes, bytes | None, bytes]]:
         """Everything, as etcd's `snapshot status` goes through it: (bucket, key, value) of each
         entry, and (bucket, None, b"") where a bucket begins."""
@@ -110,13 +125,17 @@ class Source:
         compacted = max(self._revision_in(meta, name) for name in _COMPACTIONS)
         newest = self._database.last_key(KEYS)
         newest_revision = self._parse_revision(newest)[0] if newest else 1
+        if self._is_strict:
+            self._check_names()
+            if newest and _APPLIED not in meta:  # all of the log would be applied once more
+                raise self._bad("it does not say up to which entry of the log it goes")
         return State(
             max(newest_revision, compacted, 1),
             compacted,
             tuple(self._leases()),
             tuple(self._alarms()),
             self._accounts(),
-            int.from_bytes(meta.get(b"consistent_index", b""), "big"),
+            int.from_bytes(meta.get(_APPLIED, b""), "big"),
             frozenset(self._members()),
         )
 
@@ -125,12 +144,14 @@ class Source:
         last = max(self.state().compact_revision, 1)
         for key, value in self._database.entries(KEYS):
             main, is_tombstone = self._parse_revision(key)
-            if main > last + _GAP_MAX:
+            if main > last + (1 if self._is_strict and value != GHOST else _GAP_MAX):
                 raise self._bad(f"there is nothing between revisions {last} and {main}")
             last = max(last, main)
+            if value == GHOST:
+                continue  # holds the place of a revision, as etcd's --bump-revision leaves one
             found = self._message(pb.KeyValue, value, f"revision {main}")
             if not found.key:
-                continue  # holds the place of a revision, as etcd's --bump-revision leaves one
+                raise self._bad(f"revision {main} holds a version without a key")
             if is_tombstone:
                 yield KeyValue(found.key, 0, main, 0, b"", 0)
                 continue
@@ -146,6 +167,15 @@ class Source:
                 found.value,
                 found.lease,
             )
+
+    def _check_names(self) -> None:
+        """A name that is damaged would take all leases away, or let in every caller."""
+        for name in self._database.buckets:
+            if name not in BUCKETS:
+                raise self._bad(f"etcd has no bucket {name!r}")
+        for key, value in self._database.entries(b"auth"):
+            if key != b"authRevision" and (key != b"authEnabled" or value not in (b"\0", b"\1")):
+                raise self._bad(f"{key!r} in bucket b'auth' makes no sense")
 
     def _leases(self) -> Iterator[LeaseGrant]:
         for key, value in self._database.entries(b"lease"):
@@ -213,4 +243,5 @@ class Source:
 # Every revision above the last compaction changed something, except where etcd was told to go on at
 # a higher one. All that are left out here have their place in the history.
 _GAP_MAX = 1_000_000
+_APPLIED = b"consistent_index"
 _COMPACTIONS = (b"scheduledCompactRev", b"finishedCompactRev")

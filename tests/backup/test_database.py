@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from racos.backup.pages import PAGE_BYTES
+from racos.backup.pages import PAGE_BYTES, PAGE_HEAD
 from racos.backup.reader import BadDatabase, Database
 from racos.backup.writer import Layout, Writer
 from tests.backup.files import Buckets, save, written
@@ -146,3 +146,17 @@ def test_keys_that_come_together_must_be_in_order_too() -> None:
     layout.begin_bucket(b"b")
     with pytest.raises(AssertionError, match="order"):
         layout.add_lengths([b"1", b"3", b"2"], [1, 1, 1])
+
+
+def test_a_page_with_a_wrong_count_loses_no_entry_unnoticed(tmp_path):
+    good = written({b"key": numbered(300), b"lease": numbered(1)})
+    kinds = set()
+    for at in range(3 * PAGE_BYTES, len(good), PAGE_BYTES):
+        number, kind, count, overflow = PAGE_HEAD.unpack_from(good, at)
+        kinds.add(kind)
+        for wrong in {0, count - 1, count + 1}:
+            data = bytearray(good)
+            PAGE_HEAD.pack_into(data, at, number, kind, wrong, overflow)
+            with pytest.raises(BadDatabase, match=f"page {number}: "):
+                read(save(tmp_path / "db", bytes(data)))
+    assert len(kinds) == 2

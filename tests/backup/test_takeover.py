@@ -13,6 +13,7 @@ import pytest
 
 from etcdshim.api.raft_log import read
 from etcdshim.pb import rpc_pb2
+from racos.backup.contents import GHOST, revision_key
 from racos.backup.restore import restore
 from racos.backup.source import BackupError, Source
 from racos.backup.takeover import take_over
@@ -23,7 +24,7 @@ from racos.pb import backup_pb2 as pb
 from racos.storage.identity import IDENTITY_NAME
 from tests.backup.etcd_member import buckets, log, make, put, request, use
 from tests.backup.files import save, sealed, written
-from tests.backup.test_restore import config_of, start
+from tests.backup.test_restore import config_of, kv, start
 
 EMPTY = pb.Entry(term=1, index=2)  # of a new leader
 V2 = b"\x08\x01\x12\x03PUT\x1a"  # a request of the API before v3 up to the length of its path
@@ -259,3 +260,27 @@ def test_files_that_are_empty_cut_or_gone(name: str, tmp_path: Path) -> None:
         assert "start etcd on" in refusal(tmp_path), cut
     path.unlink()
     assert "start etcd on" in refusal(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("changed", "why"),
+    [
+        ({b"key": [kv(b"a", 2), kv(b"c", 4)]}, "nothing between revisions 2 and 4"),
+        ({b"key": [kv(b"", 2)]}, "a version without a key"),
+        ({b"leasd": []}, "no bucket b'leasd'"),
+        ({b"auth": [(b"authEnablee", b"\1")]}, "b'authEnablee'"),
+        ({b"auth": [(b"authEnabled", b"\3")]}, "b'authEnabled'"),
+        ({b"meta": [(b"consistent_indey", bytes(8))]}, "up to which entry"),
+    ],
+)
+def test_a_database_that_has_lost_something(changed, why, tmp_path):
+    make(tmp_path, dict(sorted((buckets(1) | changed).items())), log([pb.Entry(index=1)])[0])
+    assert why in refusal(tmp_path)
+
+
+def test_revisions_that_were_compacted_or_passed_over_are_not_lost(tmp_path):
+    database = buckets(1)
+    database[b"key"] += [kv(b"a", 6), (revision_key(90, 0, False), GHOST), kv(b"b", 91)]
+    database[b"meta"].append((b"scheduledCompactRev", revision_key(5, 0, False)))
+    make(tmp_path, database, log([pb.Entry(index=1)])[0])
+    assert "3 versions and 0 leases at revision 91" in take_over(config(tmp_path), read)
