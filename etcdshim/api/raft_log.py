@@ -40,6 +40,7 @@ def read(entries: Iterable[bytes]) -> Requests:
     What etcd refused when it applied it is left out, or the store refuses it, too.
     """
     commands: list[Command] = []
+    has_invalid_grant = False
     for data in filter(None, entries):  # a new leader begins with an empty one
         try:
             request = raft.InternalRaftRequest.FromString(data)
@@ -50,7 +51,9 @@ def read(entries: Iterable[bytes]) -> Requests:
         command = _command(request)
         if command is not None:
             commands.append(command)
-    return Requests(tuple(commands))
+        elif request.HasField("auth_role_grant_permission"):
+            has_invalid_grant = True
+    return Requests(tuple(commands), has_invalid_grant)
 
 
 def _command(request: raft.InternalRaftRequest) -> Command | None:

@@ -17,11 +17,12 @@ from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
+from racos.backup.disputes import disputed
 from racos.backup.draft import DRAFT, install
 from racos.backup.member import EtcdMember, has_etcd
 from racos.backup.reader import BadDatabase, Database
 from racos.backup.restore import write_member
-from racos.backup.source import BackupError, State
+from racos.backup.source import BackupError, Source, State
 from racos.backup.wal import BadLog, read_tail
 from racos.mvcc.auth.commands import AuthSwitch
 from racos.mvcc.command import Command, unsigned
@@ -35,6 +36,7 @@ __all__ = ["Requests", "take_over"]
 log = logging.getLogger(__name__)
 
 _NOTE = "etcd.json"
+_GRANT_ANYTHING = ("3.2.", "3.3.", "3.4.", "3.5.")  # some releases of these
 _GUIDE = "docs/backup.md tells how to move from etcd"
 
 
@@ -42,6 +44,7 @@ class Requests(NamedTuple):
     """What the requests in etcd's log come to."""
 
     commands: tuple[Command, ...]  # in order
+    has_invalid_grant: bool = False  # of a permission; it is not among them
 
 
 _Read = Callable[[Sequence[bytes]], Requests]
@@ -104,6 +107,7 @@ def _write(config: NodeConfig, read: _Read) -> str:
         requests = read(member.requests)
         state = member.source.state()
         _check(config, member)
+        _check_outcomes(target, member.source, state, requests)
         if draft.exists():
             shutil.rmtree(draft)
         draft.mkdir(mode=0o700)
@@ -134,6 +138,19 @@ def _commands(state: State, requests: Requests) -> Sequence[Command]:
     plain = [unsigned(command) for command in requests.commands]
     is_asked = state.accounts.enabled or any(isinstance(each, AuthSwitch) for each in plain)
     return requests.commands if is_asked else plain
+
+
+def _check_outcomes(target: Path, source: Source, state: State, requests: Requests) -> None:
+    what = disputed(state, source.versions(), _commands(state, requests))
+    if requests.has_invalid_grant and source.cluster_version.startswith(_GRANT_ANYTHING):
+        what = "a grant of an invalid permission"
+    if what:
+        # etcd 3.4 notes how far it has got only when it changes something.
+        raise BackupError(
+            f"etcd's data cannot be taken over: its log has {what}, which some releases of etcd "
+            f"apply and others refuse; start the same etcd on {target} once more, put or delete "
+            f"a key, and stop it: {_GUIDE}"
+        )
 
 
 def _check(config: NodeConfig, member: EtcdMember) -> None:

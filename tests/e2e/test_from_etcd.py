@@ -8,6 +8,7 @@ import shutil
 import threading
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import grpc
@@ -16,8 +17,9 @@ import pytest
 from cluster.stock import EtcdCluster
 from cluster.supervisor import LocalCluster, Supervisor
 from etcdshim.pb import rpc_pb2 as pb
-from etcdshim.pb.rpc_pb2_grpc import KVStub, LeaseStub
+from etcdshim.pb.rpc_pb2_grpc import KVStub, LeaseStub, MaintenanceStub
 from racos.backup.reader import Database
+from tests.backup.test_takeover import refusal
 from tests.compat.endpoints import channel
 from tests.e2e.backups import etcdctl
 
@@ -39,6 +41,7 @@ class Writer:
         self._leases = [0]
         self._acts = [self._grant, self._revoke, self._delete, self._txn, *[self._put] * 16]
         self.revision = 0
+        self.revokes = True
 
     def run(self) -> None:
         try:
@@ -75,7 +78,7 @@ class Writer:
         self._leases.append(self._lease.LeaseGrant(pb.LeaseGrantRequest(TTL=3600)).ID)
 
     def _revoke(self) -> None:
-        if len(self._leases) > 3:
+        if self.revokes and len(self._leases) > 3:
             self._lease.LeaseRevoke(pb.LeaseRevokeRequest(ID=self._leases.pop(1)))
 
 
@@ -87,6 +90,9 @@ def kill_while_busy(etcd: EtcdCluster) -> None:
         for thread in threads:
             thread.start()
         wait_for(writers, WRITES // 2)
+        version = MaintenanceStub(open_channel).Status(pb.StatusRequest()).version
+        for writer in writers:  # later releases save the database at each revocation
+            writer.revokes = version == "3.5.1"
         compact = pb.CompactionRequest(revision=WRITES // 4, physical=True)
         KVStub(open_channel).Compact(compact)  # type: ignore[no-untyped-call]  # saves the database
         wait_for(writers, max(writer.revision for writer in writers) + WRITES // 2)
@@ -134,3 +140,31 @@ def test_killed_while_busy(tmp_path: Path) -> None:
     later = re.search(r"took etcd's data over: .* and (\d+) later requests", log)
     assert later is not None
     assert int(later[1]) > WRITES // 4
+
+
+def test_what_only_etcd_can_settle_is_refused_with_advice_that_works():
+    """Whichever release it is, and whether or not that takes the put."""
+    inner = {"success": [{"request_put": {"key": b"nested"}}]}
+    everything = pb.RangeRequest(key=b"\0", range_end=b"\0")
+    with EtcdCluster(1, flags=(*FAST, LAZY)) as etcd:
+        with channel(etcd.endpoints()[0]) as open_channel:
+            kv = KVStub(open_channel)
+            kv.Put(pb.PutRequest(key=b"spare"))
+            alarm = pb.AlarmRequest(action="ACTIVATE", memberID=1, alarm="NOSPACE")
+            MaintenanceStub(open_channel).Alarm(alarm)
+            with suppress(grpc.RpcError):
+                kv.Txn(pb.TxnRequest(success=[{"request_txn": inner}]))
+            *acknowledged, _ = kv.Range(everything).kvs
+        etcd.kill("n1")
+        assert "start the same etcd" in refusal(etcd.data_path("n1"))
+        etcd.start("n1")
+        with channel(etcd.endpoints()[0]) as open_channel:  # under the alarm it is not healthy
+            spare = pb.DeleteRangeRequest(key=b"spare")
+            KVStub(open_channel).DeleteRange(spare, wait_for_ready=True, timeout=30)
+            alarm.action = pb.AlarmRequest.DEACTIVATE
+            MaintenanceStub(open_channel).Alarm(alarm)
+        etcd.stop("n1")
+        racos = LocalCluster(1)
+        shutil.copytree(etcd.data_path("n1"), racos.data_path("n1"))
+    with racos, channel(racos.endpoints()[0]) as open_channel:
+        assert list(KVStub(open_channel).Range(everything).kvs) == acknowledged
