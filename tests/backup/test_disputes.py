@@ -2,10 +2,11 @@
 
 import pytest
 
-from racos.backup.contents import revision_key
+from racos.backup import contents
 from racos.mvcc.command import Range
 from racos.pb import backup_pb2 as pb
 from tests.backup.etcd_member import buckets, log, make, request
+from tests.backup.files import facts_of
 from tests.backup.test_takeover import refusal, taken
 
 USERS = [
@@ -34,6 +35,10 @@ def nested(txn):
     return {"success": [{"request_txn": txn}]}
 
 
+def otherwise(txn):
+    return {"failure": txn["success"]}
+
+
 def entries(asked):
     return [request(index, **each) for index, each in enumerate(asked, 2)]
 
@@ -59,6 +64,8 @@ AGREED = {
     "nested": ([by("ann", txn=nested(putting(b"hers")))], b"hers old"),
     "a lease of her own": ([by("ann", txn=putting(b"hers", lease=7))], b"hers old"),
     "plainly not hers": ([by("ann", txn=putting(b"his", lease=7))], b"old"),
+    "nor in the other branch": ([by("ann", txn=otherwise(putting(b"his")))], b"old"),
+    "nor to compare": ([by("ann", txn=putting(b"hers") | {"compare": [{"key": b"his"}]})], b"old"),
     "a shared lease in a put": ([LEASED, by("ann", put={"key": b"hers", "lease": 7})], b"his old"),
     "a revocation": ([LEASED, by("root", lease_revoke={"ID": 7})], b"old"),
     "puts under an alarm": ([FULL, by("ann", txn=putting(b"his"))], b"old"),
@@ -83,11 +90,19 @@ def test_what_all_releases_agree_on_is_taken_over(name, tmp_path):
     assert [kv.key for kv in store.range(Range(b"a", b"z")).kvs] == keys.split()
 
 
-def test_a_lease_that_is_shared_with_a_key_in_the_database(tmp_path):
+@pytest.mark.parametrize(
+    "asked",
+    [
+        [by("ann", txn=otherwise(putting(b"hers", lease=7)))],
+        [FULL, by("ann", lease_revoke={"ID": 7})],
+    ],
+)
+def test_users_and_leased_keys_that_are_in_the_database(asked, tmp_path):
+    facts = facts_of(taken(tmp_path / "before", entries(USERS))[1])
     his = pb.KeyValue(key=b"his", create_revision=2, mod_revision=2, version=1, lease=7)
-    database = buckets(1) | {b"key": [(revision_key(2, 0, False), his.SerializeToString())]}
-    asked = [*USERS, by("ann", txn=putting(b"hers", lease=7))]
-    assert "permissions of user 'ann'" in why(tmp_path, asked, database)
+    database = {name: list(contents.entries(name, facts)) for name in contents.BUCKETS}
+    database[b"key"] = [(contents.revision_key(2, 0, False), his.SerializeToString())]
+    assert "permissions of user 'ann'" in why(tmp_path / "now", asked, database)
 
 
 def test_nested_puts_into_a_full_store(tmp_path):

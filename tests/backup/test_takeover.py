@@ -284,3 +284,8 @@ def test_revisions_that_were_compacted_or_passed_over_are_not_lost(tmp_path):
     database[b"meta"].append((b"scheduledCompactRev", revision_key(5, 0, False)))
     make(tmp_path, database, log([pb.Entry(index=1)])[0])
     assert "3 versions and 0 leases at revision 91" in take_over(config(tmp_path), read)
+
+
+def test_a_database_that_was_never_saved_with_a_key(tmp_path):
+    make(tmp_path, buckets(0) | {b"key": [], b"meta": []}, log([put(1, b"k")])[0])
+    assert "1 later requests" in take_over(config(tmp_path), read)
