@@ -19,6 +19,8 @@ from racos.core.window import Window
 
 ASK_TRIPS = 1.5  # round trips before somebody is asked, and until the next question
 PAUSE_SECONDS_MAX = 1.0  # between two questions
+# A question that turned out to be needless may get no answer. The next one's would seem that late.
+FORGET_SECONDS = 5.0
 _RELAX = 0.98  # of the pause, with each tick at which nobody need be asked
 
 
@@ -81,6 +83,8 @@ class Stuck:
             self._at = frontier
             self._since = now
             self._pause = max(_RELAX * self._pause, settings.ask_every)
+            if now - self._asked_at >= FORGET_SECONDS:
+                self._first_asked_at = None
             return
         waited = now - self._since
         if waited < ARRIVING_SECONDS_MAX and self._is_arriving(now):

@@ -312,6 +312,27 @@ def test_one_that_is_stuck_does_not_ask_who_is_silent() -> None:
     assert asked[0] == 2
 
 
+@pytest.mark.parametrize(("between", "waited"), [(6, 0.1), (1, 0.97)])
+def test_a_question_of_long_ago_does_not_make_the_next_answer_look_slow(between, waited):
+    """After a second it may be the first question's answer, in a cluster with too much to do."""
+    replica = make()
+
+    def until_it_asks(round_, seconds=2):
+        for step in range(1, 100 * seconds):
+            replica.tick(replica.now + 0.01)
+            replica.receive(1, Beat(round_, 0))
+            if any(type(each) is Ask for _, each in hear(replica, 2, Beat(round_, 0)).sends):
+                return step / 100
+        return None
+
+    assert until_it_asks(0)
+    hear(replica, 1, Skip(1, -1, 0), Skip(2, -1, 0))  # late, but not lost: nobody answers
+    assert not until_it_asks(0, between)
+    assert until_it_asks(1)
+    replica.install(1, Chunk(3, 6, (), 6))
+    assert until_it_asks(2) == pytest.approx(waited, abs=0.03)
+
+
 def first_said_when_stuck(*, arriving_for: float, owner_beats: bool = True) -> tuple[float, float]:
     """When lane 2 first asks, and first says 0, about a round of lane 0 of which it has nothing,
     while something long is coming from lane 1."""
