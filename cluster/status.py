@@ -83,6 +83,8 @@ def _vote(cluster: LocalCluster, name: str) -> str | None:
 
 def _scrubbed(cluster: LocalCluster, name: str) -> str | None:
     """How far a node is with checking what it has at rest, or when it was done with that."""
+    if cluster.figure(name, "racos_files_damaged"):
+        return "files damaged"
     progress = cluster.figure(name, "racos_scrub_progress")
     since = cluster.figure(name, "racos_scrub_last_pass_seconds")
     if progress is None or since is None:

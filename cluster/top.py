@@ -208,7 +208,9 @@ def _state(figures: Mapping[str, float]) -> str:
         return "recovering"
     if figures.get("racos_disk_stalled"):
         return "disk hangs"
-    return "ok" if figures["etcd_server_has_leader"] else "no majority"
+    if not figures["etcd_server_has_leader"]:
+        return "no majority"
+    return "files damaged" if figures.get("racos_files_damaged") else "ok"
 
 
 def _slow_sync(now: Sample, then: Sample) -> float | None:

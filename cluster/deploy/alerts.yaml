@@ -82,6 +82,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot rebuild {{ $value }} batches"
+      - alert: RacosFilesDamaged
+        expr: racos_files_damaged{job=~"racos.*"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but files that a start needs are gone or damaged"
       - alert: RacosSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (instance, le)

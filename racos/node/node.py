@@ -637,6 +637,8 @@ class Node:
         self._alarm_keeper.tick(now)
         self._tell_name(now)
         self._keep_client_urls()
+        if self._data.inspection is not None:
+            self._data.inspection.tick(now, self.driver.catalog.reading)
 
     def _set_timer(self, *, rests: bool) -> None:
         """For the next tick, which is further away while the node rests."""
@@ -949,6 +951,12 @@ class Node:
         """A member's client URLs, as far as it has told them."""
         hello = None if lane == self.identity.lane else self.driver.hellos.get(lane)
         return (hello or self.identity.members[lane]).client_urls
+
+    @property
+    def has_damaged_files(self) -> bool:
+        """Whether the next start is known to meet some."""
+        inspection = self._data.inspection
+        return inspection is not None and inspection.is_damaged(self.driver.catalog.reading)
 
     def statistics(self) -> Statistics:
         data = self._data

@@ -7,7 +7,7 @@ a slow disk never holds up agreement.
 
 from __future__ import annotations
 
-from racos.storage.disk import File
+from racos.storage.disk import Scannable
 
 __all__ = ["Ahead", "NotYet"]
 
@@ -22,7 +22,7 @@ class Ahead:
 
     __slots__ = ("_bytes", "_closing", "_error", "_fetching", "_file", "_wanted", "may_wait")
 
-    def __init__(self, file: File) -> None:
+    def __init__(self, file: Scannable) -> None:
         self._file = file
         self._wanted = (0, 0)  # offset and length of the read that could not be served, or was last
         self._bytes: bytes | None = None  # what was fetched for it

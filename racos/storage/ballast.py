@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import threading
 from collections.abc import Callable
+from contextlib import closing
 from typing import Final, TypeVar
 
 from racos.storage.disk import Disk
@@ -33,13 +34,21 @@ class Ballast:
         self._lock = threading.Lock()
         self.size_bytes = size_bytes
         self.given_bytes = 0  # back to the disk, since the start
-        self.held_bytes = 0
-        if BALLAST_NAME in disk.list():
-            file = disk.open(BALLAST_NAME)
-            self.held_bytes = file.size()
-            file.close()
-            if self.held_bytes > size_bytes:
-                self._resize(size_bytes)
+        self.held_bytes = self._file_bytes()
+        if self.held_bytes > size_bytes:
+            self._resize(size_bytes)
+
+    def _file_bytes(self) -> int:
+        if BALLAST_NAME not in self._disk.list():
+            return 0
+        with closing(self._disk.open(BALLAST_NAME)) as file:
+            return file.size()
+
+    def recount(self) -> None:
+        """Somebody in need of space may have removed the file. OSError if the disk fails."""
+        if self._file_bytes() < self.held_bytes:  # as a rule nobody is kept waiting for the lock
+            with self._lock:
+                self.held_bytes = min(self.held_bytes, self._file_bytes())
 
     @property
     def is_whole(self) -> bool:

@@ -18,7 +18,7 @@ from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
 from racos.storage.release import Releaser
 
-__all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable"]
+__all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable", "Scannable"]
 
 
 class Readable(Protocol):
@@ -32,11 +32,15 @@ class Readable(Protocol):
     def close(self) -> None: ...
 
 
-class File(Readable, Protocol):
-    """One that can be written as well."""
+class Scannable(Readable, Protocol):
+    """One whose reader need not wait for the disk."""
 
     def read_now(self, offset: int, length: int) -> Buffer | None:
         """As `read`; None if the kernel would have to ask the disk, as far as it tells."""
+
+
+class File(Scannable, Protocol):
+    """One that can be written as well."""
 
     def write(self, data: Buffer, offset: int) -> None:
         """Write all of `data`, in no order with other writes and not durable before a sync."""

@@ -7,6 +7,7 @@ in whatever thread that is done in.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
 from racos.buffers import Buffer
@@ -119,7 +120,8 @@ class GroupCommit:
         """A crash after the first step leaves files that the next start removes."""
         insist(partial(write_removed, self._disk, self._removed), self._ballast, 0)
         for number in self._going:
-            self._disk.remove(segment_name(number))
+            with suppress(FileNotFoundError):  # somebody else has
+                self._disk.remove(segment_name(number))
 
     def _buffers(self, write: Write) -> list[Buffer]:
         end = write.offset + write.size

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import shutil
 import threading
 import time
@@ -90,6 +91,8 @@ DAMAGED = "DAMAGED"
 _GONE = "No such file or directory"
 _READ_AHEAD_BYTES = 64 << 10
 _MARKS_MAX = 64  # an iterator without a bound passes so many in a row; then another way is taken
+_TABLE_FILE = re.compile(r"\n (\d+):\d+\[")
+_VALUE_FILE = re.compile(r"\nblob_file_number: (\d+)")
 _first = itemgetter(0)
 
 _Change: TypeAlias = tuple[bytes, bytes | None]
@@ -374,10 +377,16 @@ class Index:
     def condemn(self, why: str) -> NoReturn:
         self._fail(why)
 
+    def file_names(self) -> list[str]:
+        """Of those that have its entries now. The library has no other list of the value files."""
+        text = self._db.property_value("rocksdb.sstables") or ""
+        tables = [f"{number:0>6}.sst" for number in _TABLE_FILE.findall(text)]
+        return tables + [f"{number:0>6}.blob" for number in _VALUE_FILE.findall(text)]
+
     def size_bytes(self) -> int:
         """What the index takes on disk. RocksDB removes files meanwhile: they count as nothing."""
         total = 0
-        with os.scandir(self.directory) as entries:
+        with contextlib.suppress(FileNotFoundError), os.scandir(self.directory) as entries:
             for entry in entries:
                 with contextlib.suppress(FileNotFoundError):
                     total += entry.stat().st_size

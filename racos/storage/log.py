@@ -24,9 +24,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from racos.buffers import Buffer
 from racos.moved import find_name
 from racos.storage.ballast import Ballast
-from racos.storage.disk import Disk, File
+from racos.storage.disk import Disk, File, Scannable
 from racos.storage.group_commit import GroupCommit, Write
 from racos.storage.mark import Mark, read_mark
+from racos.storage.orphan import Orphan
 from racos.storage.record import (
     HEAD_BYTES,
     RECORD_BYTES_MAX,
@@ -121,6 +122,7 @@ class Log:
         self._sizes: dict[int, int] = {}  # of segments but the last, in bytes
         self._header = headers[-1]
         self._files: dict[int, File] = {}  # the oldest opened is closed first
+        self._orphans: set[int] = set()  # never these
         self._writing = headers[-1].number  # segment that the commit in flight begins in
         self._mark: Mark | None = None  # open once the log may be appended to
         self._position = SEGMENT_HEADER_BYTES  # where the next record goes, in the last segment
@@ -241,6 +243,7 @@ class Log:
         assert all(number < self._writing for number in going), "a segment that is written"
         for number in going:
             del self._headers[number]
+            self._orphans.discard(number)
             self.size_bytes -= self._sizes.pop(number)
             file = self._files.pop(number, None)
             if file is not None:
@@ -261,8 +264,17 @@ class Log:
         last = None if behind is None else behind.first_sequence - 1
         if number == self._writing:
             last = self.durable_sequence if last is None else min(last, self.durable_sequence)
-        file = self._disk.open(segment_name(number))
+        file: Scannable
+        try:
+            file = self._disk.open(segment_name(number))
+        except FileNotFoundError:
+            self.hold_open(number)
+            file = Orphan(self._files.get(number))
         return Scan(file, self._headers[number], last, ahead_bytes=ahead_bytes, may_wait=may_wait)
+
+    def hold_open(self, number: int) -> None:
+        """Until it is removed: that segment's file has lost its name, and would go when closed."""
+        self._orphans.add(number)
 
     @property
     def last_segment(self) -> int:
@@ -471,8 +483,9 @@ class Log:
     def _keep_open(self, number: int, file: File) -> None:
         if len(self._files) >= _FILES_OPEN_MAX:
             # Never the one being written: a commit may be using it in another thread.
-            oldest = next(key for key in self._files if key < self._writing)
-            self._files.pop(oldest).close()
+            idle = (key for key in self._files if key < self._writing and key not in self._orphans)
+            if oldest := next(idle, None):
+                self._files.pop(oldest).close()
         self._files[number] = file
 
 

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from racos.storage.ahead import Ahead
-from racos.storage.disk import File
+from racos.storage.disk import Scannable
+from racos.storage.orphan import Orphan
 from racos.storage.record import (
     HEAD_BYTES,
     MAGIC,
@@ -42,11 +43,11 @@ class Scan:
     for the disk, and is called again once `file` has fetched what it wanted.
     """
 
-    __slots__ = ("_header", "_last", "_window", "file", "offset", "sequence")
+    __slots__ = ("_header", "_last", "_window", "file", "is_orphan", "offset", "sequence")
 
     def __init__(
         self,
-        file: File,
+        file: Scannable,
         header: SegmentHeader,
         last: int | None = None,
         *,
@@ -57,6 +58,7 @@ class Scan:
         looked at. `ahead_bytes`: read from the disk at once, if not the usual megabyte."""
         self.file = Ahead(file)
         self.file.may_wait = may_wait
+        self.is_orphan = isinstance(file, Orphan)
         self._header = header
         self._last = last
         self._window = Window(self.file, ahead_bytes) if ahead_bytes else Window(self.file)

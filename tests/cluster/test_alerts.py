@@ -34,6 +34,7 @@ WELL = {
     "etcd_server_quota_backend_bytes": "1000",
     "racos_disk_short": "0",
     "racos_fragments_missing": "0",
+    "racos_files_damaged": "0",
     "racos_fragments_corrupt": "0",
     "process_open_fds": "50",
     "process_max_fds": "1000",
@@ -105,6 +106,7 @@ def series(member: str, changed: Mapping[str, str]) -> list[dict[str, str]]:
         ),
         pytest.param({"n1": {"racos_copy_incomplete": "1"}}, ["RacosCopyIncomplete"], id="two"),
         pytest.param({"n1": {"racos_fragments_corrupt": "7"}}, ["RacosFragmentsDamaged"], id="rot"),
+        pytest.param({"n1": {"racos_files_damaged": "1"}}, ["RacosFilesDamaged"], id="files"),
         pytest.param(
             {"n1": {f"{SYNCS} 0.512": "0", f"{SYNCS} +Inf": f"0+100x{MINUTES}"}},
             ["RacosSlowDisk"],

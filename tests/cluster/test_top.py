@@ -85,6 +85,7 @@ def test_rates_states_and_alarms(capsys: pytest.CaptureFixture[str]) -> None:
         ('racos_straggler{reason="distance"} 1.0', "ok", "distance"),
         ('racos_straggler{reason="distance"} 0.0', "ok", None),
         ("racos_disk_stalled 1.0", "disk hangs", None),
+        ("racos_files_damaged 1.0", "files damaged", None),
     ],
 )
 def test_why_a_member_is_not_waited_for(capsys, line, state, cause):

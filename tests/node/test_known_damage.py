@@ -121,3 +121,45 @@ def test_they_are_tried_again_when_there_was_no_quorum():
     for lane in (0, 2):
         cluster.start(lane)
     restart_all_and_read(cluster, 6.0)
+
+
+def take_away(cluster, lane, *, is_open):
+    if not is_open:
+        cluster.driver(lane).log._files.pop(1).close()
+    cluster.disks[lane].rename(segment_name(1), "away")
+    cluster.driver(lane).keeper.scrubber.limits = QUICK
+
+
+@pytest.mark.parametrize("total", [1, 3])
+@pytest.mark.slow
+def test_a_segment_that_all_have_lost_is_saved_while_they_have_it_open(total):
+    cluster = filled(total, 4096)
+    for lane in range(total):
+        take_away(cluster, lane, is_open=True)
+    restart_all_and_read(cluster, 6.0)
+    assert sum("log.gone" in line for line in cluster.reports) == total
+
+
+@pytest.mark.slow
+def test_a_lost_segment_that_is_not_open_is_rebuilt_from_the_others():
+    cluster = filled(3, 4096)
+    take_away(cluster, 1, is_open=False)
+    cluster.run(6.0)
+    cluster.crash(0)
+    cluster.crash(1)
+    cluster.start(1)
+    cluster.run(1.0)
+    assert [cluster.value(1, b"k%d" % n) for n in range(KEYS)] == [*map(value, range(KEYS))]
+
+
+@pytest.mark.parametrize("total", [1, 3])
+@pytest.mark.slow
+def test_a_segment_that_nobody_has_can_be_put_back(total):
+    cluster = filled(total, 4096)
+    for lane in range(total):
+        take_away(cluster, lane, is_open=False)
+    cluster.run(6.0)
+    for disk in cluster.disks:
+        disk.rename("away", segment_name(1))
+        disk.sync_directory()
+    restart_all_and_read(cluster, 12.0)

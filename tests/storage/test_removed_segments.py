@@ -255,3 +255,24 @@ def test_a_scan_shows_every_record_and_which_is_intact() -> None:
     assert scan.next() is not None
     assert scan.next() is not None
     assert scan.next() is None
+
+
+def test_one_whose_file_is_gone_already_can_be_removed():
+    disk = MemDisk()
+    log, _ = ten_segments(disk)
+    disk.remove(segment_name(1))
+    log.remove([1, 2])
+    commit(log)
+    assert segment_name(2) not in disk.list()
+    assert replayed(disk, 3) == list(range(3, RECORDS + 1))
+
+
+def test_one_whose_file_is_gone_stays_open_however_many_follow():
+    disk = MemDisk()
+    log, places = ten_segments(disk)
+    disk.rename(segment_name(1), "away")
+    log.scan(1).close()
+    for _ in range(200):
+        log.append(1, bytes(800))
+    commit(log)
+    assert log.read(places[0]) == b"0" * 90

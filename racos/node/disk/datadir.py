@@ -19,6 +19,7 @@ from typing import Final
 from racos.core.engine import LANES
 from racos.errors import ShelfError, ShelfFull, ShelfTorn
 from racos.node.disk.free_space import Room, Sizes
+from racos.node.disk.inspection import Inspection
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
@@ -47,6 +48,7 @@ class DataDir:
     log: Log
     vow: VowFile
     room: Room
+    inspection: Inspection | None = None
     _written: tuple[int, int, int]  # the segment that was last seen to be written: device, inode
     owes_leases = False  # an earlier life may have granted read leases
 
@@ -55,6 +57,7 @@ class DataDir:
     ) -> None:
         self._path = config.data_dir
         self._segment_bytes = config.segment_bytes
+        self._scrub_rate = config.scrub_bytes_per_second
         self._disk = disk
         self._ids = {"member_id": identity.member_id, "cluster_id": identity.cluster_id}
         self._may_ask = may_ask(config)
@@ -112,6 +115,7 @@ class DataDir:
             self._keep_index()
         self.index = self.place.open()
         self.index.may_flush = self.room.may_flush
+        self.inspection = Inspection(self.log, self.index, ballast, self._scrub_rate)
         return self.index
 
     def _keep_index(self) -> None:
@@ -198,6 +202,9 @@ class DataDir:
             self._log = None
 
     def close_index(self) -> None:
+        if self.inspection is not None:
+            self.inspection.close()
+            self.inspection = None
         if self.index is not None:
             self.index.close()
             self.index = None

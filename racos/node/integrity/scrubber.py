@@ -156,7 +156,7 @@ class Scrubber:
             if number <= self._log.durable_segment:
                 try:
                     yield from self._until_removed(number)
-                except OSError as error:  # the file, or a sector of it, is gone
+                except OSError as error:  # the file cannot be opened, or a sector is gone
                     is_damage = not is_shortage(error)
                     self._damaged += is_damage
                     event = "scrub.damaged" if is_damage else "scrub.skipped"
@@ -172,6 +172,11 @@ class Scrubber:
     def _segment(self, number: int) -> Generator[int, None, None]:
         with closing(self._log.scan(number, ahead_bytes=STEP_BYTES, may_wait=False)) as scan:
             damaged, end = self._damaged, self._log.durable_size(number)
+            if scan.is_orphan:
+                self._damaged += 1
+                self._catalog.reading.found_gone(number)
+                yield from self._by_place(scan, end)
+                return
             try:
                 if not (yield from self._fetching.read(scan, scan.header_intact)):
                     self._catalog.reading.bad_headers.add(number)

@@ -7,7 +7,7 @@ in slices, at most `bytes_per_second`, and the index names the copies from then 
 as the originals once the index is durable, and not before; so the segment goes then.
 
 A start reads the header of each segment, and gives up the whole log if one is damaged. So a segment
-whose header is known to be is emptied, however much is in it.
+whose header is known to be, or whose file is gone, is emptied, however much is in it.
 """
 
 from __future__ import annotations

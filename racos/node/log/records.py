@@ -191,6 +191,14 @@ class LogReader:
     def found_damage(self, segment: int) -> None:
         self.bad_segment = max(self.bad_segment, segment)
 
+    def found_gone(self, segment: int) -> None:
+        """Its file is. What is needed of it is moved, or rebuilt, as if its header were damaged."""
+        if segment not in self.bad_headers:
+            self._report(f"log.gone {self._log.name(segment)}: removed by another program")
+        self._log.hold_open(segment)
+        self.bad_headers.add(segment)
+        self.found_damage(segment)
+
     def repaired(self, position: int) -> None:
         """The log has that descriptor in a new place."""
         del self.damaged[position]

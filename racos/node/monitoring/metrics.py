@@ -45,6 +45,11 @@ class NodeCollector(Collector):
         yield from _of_fragments(figures.fragments)
         yield from _of_space(figures.space, figures.log_segments)
         yield from _of_scrub(figures.scrub)
+        yield GaugeMetricFamily(
+            "racos_files_damaged",
+            "Whether files that the next start needs are gone or damaged.",
+            self._node.has_damaged_files,
+        )
         yield from _of_silence(figures.silence)
         yield GaugeMetricFamily(
             "racos_state_lacks_room",

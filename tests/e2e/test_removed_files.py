@@ -1,0 +1,67 @@
+"""Another program removes files of all members while they run."""
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from cluster import status
+from cluster.supervisor import LocalCluster
+from tests.compat.endpoints import channel
+from tests.e2e.calls import Client
+from tests.mqtt.processes import wait_until
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+VALUES = [b"%02d" % number * (100_000 if number % 2 else 10) for number in range(40)]
+
+
+def racos(*words):
+    subprocess.run([sys.executable, "-m", "cluster.cli", *words], check=True, timeout=60)
+
+
+def fill(cluster):
+    with channel(cluster.endpoint("n1")) as opened:
+        for value in VALUES:
+            Client(opened).put(key=value[:2], value=value)
+
+
+def values(cluster):
+    with channel(cluster.endpoint("n1")) as opened:
+        return [Client(opened).range(key=value[:2]).kvs[0].value for value in VALUES]
+
+
+def test_old_segments_are_saved():
+    with LocalCluster(3, flags=["--segment-bytes=1048576", "--scrub-rate=0"]) as cluster:
+        fill(cluster)
+        folders = [cluster.data_path(name) / "log" for name in cluster.names]
+        for folder in folders:
+            min(folder.glob("*.log")).unlink()
+        wait_until(lambda: all((folder / "removed.map").exists() for folder in folders), "saved")
+        for name in cluster.names:
+            cluster.kill(name)
+        cluster.start_all()
+        cluster.wait_ready()
+        assert values(cluster) == VALUES
+
+
+def test_a_lost_index_is_told_and_a_backup_has_it_all(tmp_path):
+    backup = str(tmp_path / "backup.db")
+    with LocalCluster(1) as cluster:
+        fill(cluster)
+        cluster.stop("n1")
+        cluster.start("n1")
+        cluster.wait_ready()
+        data = cluster.data_path("n1")
+        shutil.rmtree(data / "index")
+        wait_until(lambda: status.rows(cluster)[0]["scrub"] == "files damaged", "told")
+        racos("snapshot", "save", backup, "--endpoint", cluster.endpoint("n1"))
+        cluster.kill("n1")
+        shutil.rmtree(data)
+        flags = cluster.spec.node_flags(cluster.spec.nodes[0], data)
+        own = ("--name", "--data-dir", "--initial-cluster=", "--initial-advertise")
+        racos("restore", backup, *[flag for flag in flags if flag.startswith(own)])
+        cluster.start("n1")
+        cluster.wait_ready()
+        assert values(cluster) == VALUES
