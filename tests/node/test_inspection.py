@@ -178,3 +178,34 @@ def test_a_file_that_grows_is_read_in_pieces_and_with_pauses(tmp_path, offset):
     flip(path, offset)
     pieces(2 * PAUSE_SECONDS)
     assert files.faults([]) == [f"{path}: its bytes have changed"]
+
+
+def test_a_segment_that_is_yet_to_be_made_is_not_missed(member):
+    member.log.append(1, bytes(800))
+    assert not member.looks()
+
+
+def test_one_fault_after_another_leaves_no_gap(member, tmp_path):
+    cut(tmp_path / "index/CURRENT")
+    assert member.looks()
+    (tmp_path / "index/CURRENT").unlink()
+    assert member.looks(1)
+
+
+@pytest.mark.parametrize("member", [1], indirect=True)
+def test_a_low_rate_holds_over_many_looks(member, monkeypatch):
+    readings = []
+    monkeypatch.setattr(IndexFiles, "read", lambda _, now: readings.append(now))
+    member.looks()
+    assert not readings
+    assert "inspection" not in [thread.name for thread in threading.enumerate()]
+
+
+@pytest.mark.slow
+def test_a_gone_segment_stays_open_until_its_turn_comes(member, tmp_path):
+    (tmp_path / "log" / segment_name(2)).unlink()
+    member.looks(1)
+    for _ in range(130):
+        member.log.append(1, bytes(800))
+    commit(member.log)
+    assert member.log.scan(2).header_intact()
