@@ -6,6 +6,7 @@ import fcntl
 import json
 import os
 from collections.abc import Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -85,16 +86,19 @@ class Identity(NamedTuple):
 
 
 class DirectoryLock:
-    """Held as long as this object is open; the kernel drops it when the process ends, however."""
+    """Held as long as this object is open; the kernel drops it when the process ends, however.
+
+    The lock is on a file. One on the directory itself stands in if somebody removes that file, and
+    keeps systemd-tmpfiles from removing what is old.
+    """
 
     def __init__(self, directory: str | os.PathLike[str]) -> None:
         """Make the directory (mode 0700) if it is missing, and lock it. IdentityError if taken."""
         try:
-            path = OsDisk(directory).path(LOCK_NAME)
-            self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            OsDisk(directory)
+            self._take(directory, os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX)
         except OSError as error:
             raise IdentityError(f"data directory {directory}: {error.strerror}") from None
-        self._take(directory, fcntl.LOCK_EX)
 
     @classmethod
     def shared(cls, directory: str | os.PathLike[str]) -> DirectoryLock | None:
@@ -102,16 +106,15 @@ class DirectoryLock:
         if no process ever used the directory."""
         lock = cls.__new__(cls)
         try:
-            lock._fd = os.open(Path(directory) / LOCK_NAME, os.O_RDONLY | os.O_CLOEXEC)
+            lock._take(directory, os.O_RDONLY, fcntl.LOCK_SH)
         except FileNotFoundError:
             return None
         except OSError as error:
             raise IdentityError(f"data directory {directory}: {error.strerror}") from None
-        lock._take(directory, fcntl.LOCK_SH)
         return lock
 
     def close(self) -> None:
-        os.close(self._fd)
+        self._held.close()
 
     def __enter__(self) -> DirectoryLock:
         return self
@@ -119,14 +122,28 @@ class DirectoryLock:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _take(self, directory: str | os.PathLike[str], how: int) -> None:
-        try:
-            fcntl.flock(self._fd, how | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(self._fd)
-            raise IdentityError(
-                f"data directory {directory} is in use by another process"
-            ) from None
+    def _take(self, directory: str | os.PathLike[str], flags: int, how: int) -> None:
+        folder, is_taken = Path(directory), False
+        with ExitStack() as held:
+            with suppress(OSError):  # not every file system locks directories
+                # Other programs do so, too: as long as the file is there, that alone counts.
+                if not _lock(held, folder, os.O_RDONLY | os.O_DIRECTORY, how):
+                    names = os.listdir(folder)
+                    is_taken = IDENTITY_NAME in names and LOCK_NAME not in names
+            if is_taken or not _lock(held, folder / LOCK_NAME, flags, how):
+                raise IdentityError(f"data directory {directory} is in use by another process")
+            self._held = held.pop_all()
+
+
+def _lock(held: ExitStack, path: Path, flags: int, how: int) -> bool:
+    """False if somebody else has it."""
+    fd = os.open(path, flags | os.O_CLOEXEC, 0o600)
+    held.callback(os.close, fd)
+    try:
+        fcntl.flock(fd, how | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
 
 
 def check_or_create(

@@ -66,6 +66,7 @@ __all__ = [
     "entries_between",
     "erase",
     "index_options",
+    "is_in_use",
     "may_pass",
     "means_damage",
     "merge",
@@ -613,6 +614,11 @@ def erase(directory: Path) -> None:
 def means_damage(error: Exception | str) -> bool:
     """Whether the database says that one of its files is wrong, or gone."""
     return "Corruption" in str(error) or _GONE in str(error)
+
+
+def is_in_use(error: Exception) -> bool:
+    """Whether the database says that another process has it open."""
+    return "While lock file" in str(error)
 
 
 def one_line(error: Exception | str) -> str:

@@ -130,6 +130,13 @@ def test_it_is_rebuilt_from_the_log(
     assert [each.name for each in data.glob("index*")] == ["index"]
 
 
+def test_one_that_another_process_has_open_is_not(spec, data):
+    with (data / "index" / "LOCK").open("w") as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        assert "another process may be using it" in refusal(serve(flags(spec, data)))
+    check(spec, data)
+
+
 def test_an_index_that_is_the_only_copy_outlives_a_start_that_cannot_open_it() -> None:
     """Its member has taken the state of another one, and is alone now."""
     with LocalCluster(1) as cluster:
@@ -143,6 +150,13 @@ def test_an_index_that_is_the_only_copy_outlives_a_start_that_cannot_open_it() -
             cluster.start("n2")
             wait_gone(cluster, ["n2"], PATIENCE)
         assert "it is kept" in cluster.log_path("n2").read_text()
+        unopenable = Path(lock.name)
+        unopenable.unlink()
+        unopenable.mkdir()
+        cluster.start("n2")
+        wait_gone(cluster, ["n2"], PATIENCE)
+        assert "it is kept, as the log cannot replace it" in cluster.log_path("n2").read_text()
+        unopenable.rmdir()
         cluster.start("n2")
         cluster.wait_ready(PATIENCE)
         with channel(cluster.endpoint("n2")) as opened:

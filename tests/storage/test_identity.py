@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import stat
 import subprocess
 import sys
@@ -146,6 +148,27 @@ def test_a_second_holder_is_refused_until_the_first_lets_go(tmp_path: Path) -> N
 
 
 @pytest.mark.process
+def test_the_lock_outlasts_its_file(tmp_path):
+    with DirectoryLock(tmp_path):
+        check_or_create(tmp_path, member_id=1, cluster_id=2, name="n1")
+        (tmp_path / "LOCK").unlink()
+        for take in (DirectoryLock, DirectoryLock, DirectoryLock.shared):
+            with pytest.raises(IdentityError, match="in use"):
+                take(tmp_path)
+    DirectoryLock(tmp_path).close()
+
+
+def test_a_wrapper_may_lock_the_directory(tmp_path):
+    wrapper = os.open(tmp_path, os.O_RDONLY)
+    fcntl.flock(wrapper, fcntl.LOCK_EX)
+    for _ in range(2):
+        with DirectoryLock(tmp_path):
+            check_or_create(tmp_path, member_id=1, cluster_id=2, name="n1")
+            with pytest.raises(IdentityError, match="in use"):
+                DirectoryLock(tmp_path)
+    os.close(wrapper)
+
+
 def test_a_killed_process_leaves_no_lock(tmp_path: Path) -> None:
     code = (
         "import sys; from racos.storage.identity import DirectoryLock;"

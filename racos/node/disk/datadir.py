@@ -25,7 +25,7 @@ from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
 from racos.storage.disk import Disk, DiskSpace, OsDisk, ReadOnlyDisk
 from racos.storage.identity import IDENTITY_NAME, IdentityError
-from racos.storage.index import DAMAGED, Index, erase, may_pass, means_damage
+from racos.storage.index import DAMAGED, Index, erase, is_in_use, may_pass, means_damage
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
 from racos.storage.manifest import breaks_off
@@ -165,6 +165,8 @@ class DataDir:
         self.close()
         if isinstance(error, ShelfFull):
             raise error
+        if is_in_use(error):  # whoever that is may be writing to the log, too
+            raise ShelfError(f"{error}; it is kept, as another process may be using it")
         if self._unusable is not None:
             self.place.unshelve()
             unusable, self._unusable, is_whole = self._unusable, None, False
