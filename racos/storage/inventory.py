@@ -114,13 +114,13 @@ class IndexFiles:
         return faults
 
     def _manifests(self, faults: list[str]) -> list[str]:
-        """The one that is written, if it is known."""
+        """The one that is written, or was when that could last be told."""
         path = self._directory / "CURRENT"
         with _noted(faults, path):
             if named := _CURRENT.fullmatch(path.read_bytes()):
                 return [named[1].decode()]
             faults.append(f"{path}: damaged")
-        return []
+        return [name for name in self._seen if name.startswith("MANIFEST-")]
 
     def read(self, now: float) -> int:
         """One more piece, of new files first; its bytes, 0 if nothing is due."""

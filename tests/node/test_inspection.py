@@ -209,3 +209,10 @@ def test_a_gone_segment_stays_open_until_its_turn_comes(member, tmp_path):
         member.log.append(1, bytes(800))
     commit(member.log)
     assert member.log.scan(2).header_intact()
+
+
+def test_a_copy_of_the_whole_index_will_not_do(member, tmp_path):
+    away = (tmp_path / "index").rename(tmp_path / "away")
+    assert member.looks()
+    shutil.copytree(away, tmp_path / "index")
+    assert member.looks()
