@@ -24,9 +24,10 @@ def socket_path(url: str) -> str | None:
 
 
 @contextmanager
-def listening(path: str, backlog: int) -> Iterator[socket.socket]:
+def listening(path: str, backlog: int | None) -> Iterator[socket.socket]:
     """A listening socket whose file is there as long. Replaces a file that a crash has left. Raises
-    OSError, whose text names the path, if another process listens there or nobody can."""
+    OSError, whose text names the path, if another process listens there or nobody can. Without a
+    `backlog` it is only bound, and refuses every client."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
         try:
             if len(os.fsencode(path)) > _PATH_BYTES_MAX:
@@ -35,7 +36,8 @@ def listening(path: str, backlog: int) -> Iterator[socket.socket]:
                 _remove_unused(path)
             listener.bind(path)
             own = os.lstat(path)
-            listener.listen(backlog)
+            if backlog is not None:
+                listener.listen(backlog)
         except OSError as error:
             reason = (error.strerror or str(error)).lower()
             raise OSError(error.errno, f"listen unix {path}: bind: {reason}") from error

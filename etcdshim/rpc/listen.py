@@ -63,7 +63,7 @@ async def serve(
     addresses = [await _resolve(url) for url in urls]
     with ExitStack() as closing:
         # Bound here, not by the server: its errors do not name what is wrong as precisely.
-        listeners = [closing.enter_context(_listen(address, addresses)) for address in addresses]
+        listeners = [closing.enter_context(_open(each, addresses, BACKLOG)) for each in addresses]
         server = Server(
             app,
             BurstCalls(app),
@@ -125,10 +125,11 @@ def _secured(tls: Credentials, notices: RareLog, protocol: asyncio.Protocol) -> 
 
 
 async def check(urls: Sequence[str]) -> None:
-    """Raises as `serve` would now, if one of these URLs cannot be served."""
+    """Raises as `serve` would now, if one of these URLs cannot be served. Nothing listens
+    meanwhile: a client that waits for the port would get in, and be thrown out."""
     addresses = [await _resolve(url) for url in urls]
     for address in addresses:
-        with _listen(address, addresses):
+        with _open(address, addresses, None):
             pass
 
 
@@ -154,27 +155,33 @@ async def _resolve(url: str) -> _Address:
     return str(found[0][4][0]), port
 
 
-def _listen(
-    address: _Address, addresses: Sequence[_Address]
+def _open(
+    address: _Address, addresses: Sequence[_Address], backlog: int | None
 ) -> AbstractContextManager[socket.socket]:
-    """A listening socket for one of these addresses. Raises OSError in words that name it.
+    """A socket at one of these addresses, which listens if it has a `backlog`. Raises OSError in
+    words that name it.
 
     A wildcard of either family means both, as with Go, unless the other family is served on the
     same port by a socket of its own.
     """
     host, port = address
     if port is None:
-        return listening(host, BACKLOG)
+        return listening(host, backlog)
     is_v6 = ":" in host
     is_both = host in _WILDCARDS and socket.has_dualstack_ipv6()
     is_both &= all((":" in other) == is_v6 for other, same in addresses if same == port)
+    family = socket.AF_INET6 if is_both or is_v6 else socket.AF_INET
     try:
-        return socket.create_server(
-            ("::" if is_both else host, port),
-            family=socket.AF_INET6 if is_both or is_v6 else socket.AF_INET,
-            backlog=BACKLOG,
-            dualstack_ipv6=is_both,
-        )
+        with ExitStack() as closing:
+            listener = closing.enter_context(socket.socket(family))
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family == socket.AF_INET6:
+                listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, not is_both)
+            listener.bind(("::" if is_both else host, port))
+            if backlog is not None:
+                listener.listen(backlog)
+            closing.pop_all()
+            return listener
     except OSError as error:
         code = error.errno or errno.EIO
         reason = os.strerror(code).lower()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import os
 import re
@@ -12,6 +13,7 @@ from contextlib import suppress
 
 import pytest
 
+from cluster.spec import free_ports
 from etcdshim.monitoring.http import HttpApp
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.listen import Keepalive, check, serve
@@ -189,6 +191,34 @@ async def test_busy_port_is_named() -> None:
             await serve_on("http://127.0.0.1:0", f"http://localhost:{port}")
     expected = f"listen tcp 127.0.0.1:{port}: bind: address already in use"
     assert caught.value.strerror == expected
+
+
+async def test_a_check_names_a_busy_port() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        with pytest.raises(OSError, match=f"listen tcp 127.0.0.1:{port}: bind: address already"):
+            await check([f"http://127.0.0.1:{port}"])
+
+
+@pytest.mark.parametrize("family", [socket.AF_INET, socket.AF_UNIX])
+async def test_a_check_lets_no_client_in(family, tmp_path, monkeypatch) -> None:
+    """Who waits for the port would take the member for started, before it has read its log."""
+    (port,), path = free_ports(1), str(tmp_path / "socket")
+    is_unix = family == socket.AF_UNIX
+    outcomes = []
+
+    def knocking(step):
+        def then_knock(*arguments):
+            step(*arguments)
+            with socket.socket(family) as client:
+                outcomes.append(client.connect_ex(path if is_unix else ("127.0.0.1", port)))
+
+        return then_knock
+
+    for name in ("bind", "listen"):
+        monkeypatch.setattr(socket.socket, name, knocking(getattr(socket.socket, name)))
+    await check([f"unix://{path}" if is_unix else f"http://127.0.0.1:{port}"])
+    assert set(outcomes) == {errno.ECONNREFUSED}
 
 
 @pytest.mark.parametrize(
