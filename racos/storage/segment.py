@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from typing import NamedTuple
@@ -23,12 +24,14 @@ __all__ = [
     "Window",
     "create_segment",
     "first_header",
+    "is_segment",
     "read_header",
     "segment_name",
     "segment_numbers",
 ]
 
 _SUFFIX = ".log"
+_NAME = re.compile(r"[0-9a-f]{16}\.log")
 _TEMPORARY = "segment.new"
 _WINDOW_BYTES = 1 << 20
 
@@ -51,6 +54,10 @@ class Place(NamedTuple):
 
 def segment_name(number: int) -> str:
     return f"{number:016x}{_SUFFIX}"
+
+
+def is_segment(name: str) -> bool:
+    return _NAME.fullmatch(name) is not None
 
 
 def segment_numbers(disk: Disk, removed: Removed) -> tuple[list[int], list[int]]:

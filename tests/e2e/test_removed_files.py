@@ -1,4 +1,4 @@
-"""Another program removes files of all members while they run."""
+"""Another program, or a person, removes files of members."""
 
 import shutil
 import subprocess
@@ -62,6 +62,35 @@ def test_a_lost_index_is_told_and_a_backup_has_it_all(tmp_path):
         flags = cluster.spec.node_flags(cluster.spec.nodes[0], data)
         own = ("--name", "--data-dir", "--initial-cluster=", "--initial-advertise")
         racos("restore", backup, *[flag for flag in flags if flag.startswith(own)])
+        cluster.start("n1")
+        cluster.wait_ready()
+        assert values(cluster) == VALUES
+
+
+def on_a_new_volume(cluster):
+    (cluster.data_path("n2") / "log" / "lost+found").mkdir(parents=True)
+
+
+def without_the_vow(cluster):
+    cluster.start("n2")
+    wait_until(lambda: cluster.figure("n2", "racos_silent"), "silent")
+    cluster.kill("n2")
+    (cluster.data_path("n2") / "log" / "vow").unlink()
+
+
+@pytest.mark.parametrize("disguise", [on_a_new_volume, without_the_vow])
+def test_a_member_without_memory_makes_no_majority_with_one_that_is_behind(disguise):
+    with LocalCluster(3) as cluster:
+        cluster.kill("n3")
+        fill(cluster)
+        cluster.kill("n1")
+        cluster.kill("n2")
+        shutil.rmtree(cluster.data_path("n2"))
+        disguise(cluster)
+        cluster.start("n2")
+        cluster.start("n3")
+        wait_until(lambda: cluster.figure("n2", "racos_silent") is not None, "started")
+        assert cluster.figure("n2", "racos_silent") == 1
         cluster.start("n1")
         cluster.wait_ready()
         assert values(cluster) == VALUES

@@ -8,7 +8,7 @@ import pytest
 
 from racos.storage.log import Damaged, Log
 from racos.storage.memdisk import MemDisk
-from racos.storage.vow import VOW_NAME, Written, open_vow, read_vow, write_vow
+from racos.storage.vow import SPARE_NAME, VOW_NAME, Written, open_vow, read_vow, write_vow
 
 KEPT = Written(7, fresh=False, kept=True, upto=41, met=(1, 2**63 - 1))
 
@@ -49,7 +49,7 @@ def test_a_log_of_a_version_without_vows_was_kept_all_the_time() -> None:
 
 
 def test_it_is_whole_whenever_the_power_fails() -> None:
-    for steps in range(12):
+    for steps in range(24):
         for seed in range(5):
             disk = MemDisk(random.Random(seed))
             file = open_vow(disk, may_ask=True)
@@ -83,3 +83,38 @@ def test_any_flipped_bit_and_any_cut_is_named() -> None:
         disk.overwrite(VOW_NAME, content[:length])
         with pytest.raises(Damaged, match="vow"):
             open_vow(disk, may_ask=True)
+
+
+@pytest.mark.parametrize("stray", ["lost+found", ".keep", "read-leases", "racos.log"])
+def test_other_files_are_no_log(stray):
+    disk = MemDisk()
+    disk.create(stray).close()
+    assert not open_vow(disk, may_ask=True).written.kept
+
+
+@pytest.mark.parametrize("written", [KEPT, KEPT._replace(kept=False)])
+def test_each_of_the_two_files_brings_back_the_other(written):
+    disk = MemDisk()
+    open_vow(disk, may_ask=True).write(written)
+    opened(disk).close()
+    for name in (VOW_NAME, SPARE_NAME, VOW_NAME):
+        disk.remove(name)
+        assert open_vow(disk, may_ask=True).written == written
+
+
+@pytest.mark.parametrize("length", [3, None], ids=["damaged", "behind"])
+def test_a_start_renews_the_spare(length):
+    disk = MemDisk()
+    file = open_vow(disk, may_ask=True)
+    earlier = disk.content(SPARE_NAME)
+    file.write(KEPT)
+    disk.overwrite(SPARE_NAME, earlier[:length])
+    assert open_vow(disk, may_ask=True).written == KEPT
+    assert disk.content(SPARE_NAME) == disk.content(VOW_NAME)
+
+
+def test_a_spare_without_a_log_proves_no_memory():
+    disk = MemDisk()
+    write_vow(disk, KEPT)
+    disk.remove(VOW_NAME)
+    assert not open_vow(disk, may_ask=True).written.kept
