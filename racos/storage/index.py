@@ -607,7 +607,9 @@ def owner_of(member_id: int, cluster_id: int) -> bytes:
 
 
 def erase(directory: Path) -> None:
-    """Remove an index, whatever state it is in."""
+    """Remove an index, whatever state it is in. Of a link to one only the link goes."""
+    if directory.is_symlink():
+        directory.unlink()
     shutil.rmtree(directory, ignore_errors=True)
 
 

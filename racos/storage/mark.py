@@ -7,6 +7,7 @@ it is only ever used as proof that a record which cannot be read had been promis
 from __future__ import annotations
 
 import struct
+from contextlib import closing
 
 from crc32c import crc32c
 
@@ -57,9 +58,8 @@ def read_mark(disk: Disk) -> int:
     """The sequence in the mark file; 0 if there is none that can be trusted."""
     if MARK_NAME not in disk.list():
         return 0
-    file = disk.open(MARK_NAME)
-    data = file.read(0, _LAYOUT.size)
-    file.close()
+    with closing(disk.open(MARK_NAME)) as file:
+        data = file.read(0, _LAYOUT.size)
     if len(data) < _LAYOUT.size:
         return 0
     sequence, crc = _LAYOUT.unpack(data)

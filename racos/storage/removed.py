@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
+from contextlib import closing
 from dataclasses import dataclass
 
 from crc32c import crc32c
@@ -57,9 +58,8 @@ def read_removed(disk: Disk) -> Removed:
     """What the file lists; nothing if there is none. Unreadable if it is damaged."""
     if REMOVED_NAME not in disk.list():
         return Removed()
-    file = disk.open(REMOVED_NAME)
-    data = file.read(0, file.size())
-    file.close()
+    with closing(disk.open(REMOVED_NAME)) as file:
+        data = file.read(0, file.size())
     rest = data[_HEAD.size :]
     if len(data) < _HEAD.size or len(rest) % _RANGE.size:
         raise Unreadable("list of removed segments cut short")

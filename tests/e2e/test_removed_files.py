@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 
@@ -11,6 +12,7 @@ from cluster.supervisor import LocalCluster
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client
 from tests.mqtt.processes import wait_until
+from tests.robustness.small_disk import Tmpfs
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -94,3 +96,21 @@ def test_a_member_without_memory_makes_no_majority_with_one_that_is_behind(disgu
         cluster.start("n1")
         cluster.wait_ready()
         assert values(cluster) == VALUES
+
+
+def test_nothing_is_put_aside_where_the_log_cannot_move():
+    with LocalCluster(1) as cluster:
+        cluster.stop("n1")
+        data = cluster.data_path("n1")
+        try:
+            disk = Tmpfs(data / "log", 1 << 20)
+        except OSError as error:
+            pytest.skip(str(error))
+        with closing(disk):
+            shutil.copy(data / "log" / "vow", disk.inside)
+            before = set(data.iterdir())
+            words = [*disk.prefix, sys.executable, "-m", "cluster.cli", "recover", str(data)]
+            done = subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
+        assert set(data.iterdir()) == before
+        assert done.returncode == 1
+        assert f"{data / 'log'} is a mount point" in done.stderr

@@ -341,3 +341,41 @@ def test_a_torn_list_of_files_stops_no_start_where_nothing_can_be_linked(
     monkeypatch.setattr(Path, "hardlink_to", refused)
     started(datadir(tmp_path))
     assert "they cannot be kept: Operation not permitted" in caplog.text
+
+
+def link_elsewhere(path):
+    target = path.with_name("elsewhere")
+    path.rename(target)
+    path.symlink_to(target)
+    return target
+
+
+def test_a_new_disk_for_the_log_stays_in_use(tmp_path):
+    started(datadir(tmp_path))
+    log_gone(tmp_path)
+    (tmp_path / LOG_FOLDER / "lost+found").mkdir(parents=True)
+    disk = link_elsewhere(tmp_path / LOG_FOLDER)
+    written = mended(datadir(tmp_path))
+    assert (written.fresh, written.kept) == (False, False)
+    assert (disk / segment_name(1)).exists()
+
+
+@pytest.mark.parametrize("name", [VOW_NAME, "durable.mark", "removed.map", segment_name(1)])
+def test_any_rest_of_a_log_is_put_aside(tmp_path, name):
+    (tmp_path / LOG_FOLDER).mkdir()
+    (tmp_path / LOG_FOLDER / name).touch()
+    assert (set_aside(tmp_path, "by hand") / LOG_FOLDER / name).exists()
+
+
+def test_an_index_behind_a_link_can_be_replaced_again_and_again(tmp_path, caplog):
+    data = datadir(tmp_path)
+    started(data)
+    assert "files.elsewhere" not in caplog.text
+    link_elsewhere(tmp_path / "index")
+    data.open()
+    for _ in range(2):
+        data.place.stage().close()
+        data.install()
+    data.close()
+    assert [path.name for path in tmp_path.glob("index*")] == ["index"]
+    assert caplog.text.count(f"files.elsewhere {tmp_path / 'index'} is a link") == 1

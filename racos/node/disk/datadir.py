@@ -12,6 +12,7 @@ import errno
 import logging
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -29,9 +30,11 @@ from racos.storage.index import DAMAGED, Index, erase, is_in_use, may_pass, mean
 from racos.storage.lease_mark import mark_leases
 from racos.storage.log import Damaged, Log, LogError
 from racos.storage.manifest import breaks_off
-from racos.storage.segment import first_header, segment_name
+from racos.storage.mark import MARK_NAME
+from racos.storage.removed import REMOVED_NAME
+from racos.storage.segment import first_header, is_segment, segment_name
 from racos.storage.staging import INDEX_FOLDER, INDEX_FOLDERS, IndexPlace
-from racos.storage.vow import VowFile, open_vow
+from racos.storage.vow import VOW_NAME, VowFile, open_vow
 
 __all__ = ["ASIDE", "LOG_FOLDER", "DataDir", "aside", "may_ask", "set_aside", "takes_vow"]
 
@@ -89,8 +92,9 @@ class DataDir:
             self.place.unshelve()  # an earlier start has ended before the index was rebuilt
         self.place.settle()
         folder = self._path / LOG_FOLDER
-        # A link that leads nowhere raises OSError: a disk that is not mounted is no damage.
-        if not os.path.lexists(folder) or not any(folder.iterdir()):
+        _tell_if_elsewhere(folder)
+        _tell_if_elsewhere(self.place.path)
+        if not _has_log(folder):
             self._check_without_log(folder)
         disk = self._disk(folder)
         sizes = Sizes.of(disk.space().total)
@@ -236,6 +240,23 @@ def takes_vow(config: NodeConfig) -> bool:
     return may_ask(config) or (config.engine == LANES and config.n == 2)
 
 
+def _has_log(folder: Path) -> bool:
+    """Or any part of one; a new volume has a `lost+found`. A link that leads nowhere raises
+    OSError: a disk that is not mounted is no damage."""
+    names = os.listdir(folder) if os.path.lexists(folder) else []
+    return any(is_segment(name) or name in (VOW_NAME, MARK_NAME, REMOVED_NAME) for name in names)
+
+
+def _tell_if_elsewhere(folder: Path) -> None:
+    if folder.is_symlink():
+        what = "a link: what replaces it after damage or a long absence is made beside it"
+    elif folder.is_mount():
+        what = "a mount point: this member ends if it has to replace it"
+    else:
+        return
+    log.warning("files.elsewhere %s is %s; keep the data directory on one disk", folder, what)
+
+
 def aside(path: Path) -> list[Path]:
     """What was put aside in a data directory, in order."""
     found = [each for each in path.glob(f"{ASIDE}*") if _number(each) > 0]
@@ -249,7 +270,7 @@ def _number(path: Path) -> int:
 
 def set_aside(path: Path, why: str) -> Path:
     """Move log and index out of the way, because of `why`; where they are now. LogError if there is
-    nothing to move, or too much was moved before.
+    nothing to move, too much was moved before, or one of them is a mount point.
     """
     if not (path / LOG_FOLDER).exists() and not (path / INDEX_FOLDER).exists():
         raise LogError(f"{why}; {path} has neither a log nor an index")
@@ -259,11 +280,28 @@ def set_aside(path: Path, why: str) -> Path:
     place = path / f"{ASIDE}{_number(there[-1]) + 1 if there else 1}"
     place.mkdir(mode=0o700)
     # The log last: as long as it is there, a start finds the damage again.
-    for name in (*INDEX_FOLDERS, LOG_FOLDER):
-        if (path / name).exists():
-            (path / name).rename(place / name)
-            for folder in (place, path):
-                OsDisk(folder).sync_directory()
+    names = [name for name in (*INDEX_FOLDERS, LOG_FOLDER) if (path / name).exists()]
+    with suppress(OSError):  # what cannot be read goes, too
+        if LOG_FOLDER in names and not _has_log(path / LOG_FOLDER):
+            names.remove(LOG_FOLDER)  # it may be a new disk
+    try:
+        _move(names, path, place)
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        _move(os.listdir(place), place, path)
+        place.rmdir()
+        raise LogError(
+            f"{why}; {error.filename} is a mount point, and cannot be put aside: see "
+            "docs/storage.md, A lost or damaged disk"
+        ) from None
     # It holds nothing, and the node that begins anew will want as much.
     (place / LOG_FOLDER / BALLAST_NAME).unlink(missing_ok=True)
     return place
+
+
+def _move(names: list[str], source: Path, target: Path) -> None:
+    for name in names:
+        (source / name).rename(target / name)
+        for folder in (target, source):
+            OsDisk(folder).sync_directory()
