@@ -73,6 +73,7 @@ from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
 from racos.node.integrity.comparison import Comparing
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.integrity.witness import PROGRESS_MARK, Progress, Witness
 from racos.node.joining import answer
 from racos.node.log.checkpoint import Flushes
 from racos.node.log.cleaner import Space
@@ -166,6 +167,8 @@ class Node:
             self.mesh = self._make_mesh()
             self.driver = self._start_driver()
             self._data.note_started()
+            self._witness = self._make_witness()
+            self.mesh.testify(self._witness.testimony, self._on_testimony)
             self.flusher.has_other_work = self._is_mostly_read
             self.mesh.dismiss(self.driver.store.members.members.removed)
             self._follow_members()
@@ -212,6 +215,12 @@ class Node:
                 self.config.self_signed_years,
             ),
         )
+
+    def _make_witness(self) -> Witness:
+        data = self._data
+        life = secrets.randbits(64) | 1
+        start = Progress(data.vow.written.nonce, life, data.log.durable_sequence)
+        return Witness(start, lambda: data.log.durable_sequence)
 
     def _is_mostly_read(self) -> bool:
         return self.driver.batcher.pacing.is_mostly_read
@@ -637,6 +646,7 @@ class Node:
         self._alarm_keeper.tick(now)
         self._tell_name(now)
         self._keep_client_urls()
+        self._witness.tick(now, self.mesh.send_to_member)
         if self._data.inspection is not None:
             self._data.inspection.tick(now, self.driver.catalog.reading)
 
@@ -680,6 +690,13 @@ class Node:
     def _on_urls(self, lane: int, urls: tuple[str, ...]) -> None:
         self.identity = moved(self.config.data_dir, self.identity, lane, urls)
 
+    def _on_testimony(self, member_id: int, said: bytes) -> bool:
+        lacking = self._witness.lacking(member_id, said)
+        if lacking and not self._stopped:
+            proof = f"member {member_id:x} knows of {lacking} more records"
+            self._fail(self._data.mark_as_copy(proof))
+        return not lacking
+
     def _keep_client_urls(self) -> None:
         if self._stopped:
             return  # the directory may be another's by now
@@ -689,6 +706,9 @@ class Node:
 
     def _on_frame(self, lane: int, header: bytes, blobs: Sequence[Buffer]) -> None:
         if self._stopped:
+            return
+        if header[:2] == PROGRESS_MARK:
+            self._witness.hear(self.identity.members[lane].id, header)
             return
         if self._rests and self.driver.is_late:
             # What comes is to be heard at its time. All that rest say their signs of life together

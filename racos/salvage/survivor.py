@@ -28,6 +28,7 @@ from racos.node.log.checkpoint import read_applied
 from racos.node.log.entries import Entry
 from racos.node.log.retention import read_start
 from racos.salvage.holes import Holes
+from racos.storage.copy_mark import is_marked_copy
 from racos.storage.disk import Disk, File, ReadOnlyDisk
 from racos.storage.frozen import DamagedIndex, FrozenIndex
 from racos.storage.identity import Identity
@@ -188,6 +189,9 @@ class Survivor:
             self.damage.append(f"{self._folder}: record {holes.first} cannot be read")
             self.has_lost_records = True
         self.has_lost_end = holes.hide_writes or headers[-1:] == [None]
+        if is_marked_copy(self._disk):
+            self.damage.append(f"{self._folder}: an old copy, as another member has shown")
+            self.has_lost_end = True
         self.has_lost_records |= self.has_lost_end
 
     def _read_segment(

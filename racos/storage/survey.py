@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import NamedTuple
 
+from racos.storage.copy_mark import COPY_MARK_NAME, is_marked_copy
 from racos.storage.disk import Disk
 from racos.storage.identity import Identity
 from racos.storage.mark import MARK_NAME, read_mark
@@ -88,6 +89,9 @@ class Survey:
     # -- the files ---------------------------------------------------------------------------------
 
     def _vow(self) -> None:
+        if is_marked_copy(self._disk):
+            what = "this log is an old copy, as another member has shown"
+            self._tell(Finding(self._disk.path(COPY_MARK_NAME), None, what, "a start refuses it"))
         path = self._disk.path(VOW_NAME)
         try:
             written = read_vow(self._disk)

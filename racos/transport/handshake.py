@@ -102,6 +102,10 @@ class Self(NamedTuple):
     # origin of a member that calls, or 0.
     origin: Callable[[int], int] = lambda _theirs: 0
     id: int = 0  # its own, if the members may get other lanes; else it is looked up
+    # By member id: what ends a welcome, but not of earlier versions; and whether this member may go
+    # on after it was told that.
+    testimony: Callable[[int], bytes] = lambda _id: b""
+    on_testimony: Callable[[int, bytes], bool] = lambda _id, _said: True
 
     @property
     def member_id(self) -> int:
@@ -147,6 +151,7 @@ class Self(NamedTuple):
     def welcome(self, lane: int, token: int = 0) -> bytes:
         """`token`: for a second connection to name this one by."""
         more = _TOKEN.pack(token) + _FRAGMENTS.pack(self.data_fragments()) + _PASSES_ON
+        more += self.testimony(self.member_ids[lane])
         return self._pack(_WELCOME, self.member_ids[lane]) + (more if token else b"")
 
     def check_welcome(self, frame: bytes, lane: int) -> int:
@@ -166,6 +171,8 @@ class Self(NamedTuple):
             (theirs,), own = _FRAGMENTS.unpack_from(rest, _TOKEN.size), self.data_fragments()
             if theirs and own and theirs != own:
                 raise OtherCode(f"has --data-fragments {theirs}, not {own}: all need the same")
+        if not self.on_testimony(sender, rest[_TOKEN.size + _FRAGMENTS.size + len(_PASSES_ON) :]):
+            raise Refused("knows of promises that this member has forgotten")
         return int(_TOKEN.unpack_from(rest)[0]) if len(rest) >= _TOKEN.size else 0
 
     def _check_origin(self, theirs: int) -> None:

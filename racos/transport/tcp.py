@@ -144,6 +144,12 @@ class Mesh:
         self._closing = False
         self._notices = RareLog(_log)
 
+    def testify(
+        self, testimony: Callable[[int], bytes], on_testimony: Callable[[int, bytes], bool]
+    ) -> None:
+        """Before `start`: see `Self`."""
+        self._own = self._own._replace(testimony=testimony, on_testimony=on_testimony)
+
     async def start(self) -> None:
         """Listen, and begin to dial. OSError names the url that cannot be listened on."""
         loop = asyncio.get_running_loop()
@@ -209,6 +215,11 @@ class Mesh:
         peer.frames_sent += 1
         peer.bytes_sent += size
         return True
+
+    def send_to_member(self, member_id: int, header: bytes) -> bool:
+        """As `send`; for one that is down it does not count as dropped."""
+        lanes = [lane for lane in self.up() if self._member_ids[lane] == member_id]
+        return bool(lanes) and self.send(lanes[0], header)
 
     def occupy(self, lane: int, member_id: int, urls: Sequence[str]) -> None:
         """That member is in the lane from now on (0: nobody), and is reached there. Connections

@@ -360,7 +360,9 @@ def test_a_new_disk_for_the_log_stays_in_use(tmp_path):
     assert (disk / segment_name(1)).exists()
 
 
-@pytest.mark.parametrize("name", [VOW_NAME, "durable.mark", "removed.map", segment_name(1)])
+@pytest.mark.parametrize(
+    "name", [VOW_NAME, "durable.mark", "removed.map", "old-copy", segment_name(1)]
+)
 def test_any_rest_of_a_log_is_put_aside(tmp_path, name):
     (tmp_path / LOG_FOLDER).mkdir()
     (tmp_path / LOG_FOLDER / name).touch()
@@ -379,3 +381,12 @@ def test_an_index_behind_a_link_can_be_replaced_again_and_again(tmp_path, caplog
     data.close()
     assert [path.name for path in tmp_path.glob("index*")] == ["index"]
     assert caplog.text.count(f"files.elsewhere {tmp_path / 'index'} is a link") == 1
+
+
+def test_an_old_copy_stays_where_it_is(tmp_path):
+    data = datadir(tmp_path)
+    started(data)
+    data.mark_as_copy("shown")
+    with pytest.raises(LogError, match="an old copy"):
+        mended(data)
+    assert not aside(tmp_path)

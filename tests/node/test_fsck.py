@@ -431,3 +431,10 @@ def test_a_vow_is_read(data: Path) -> None:
     _, (finding,) = check(data)
     assert finding.is_damage
     assert finding.path == str(path)
+
+
+def test_an_old_copy_is_named(data):
+    (data / "log" / "old-copy").touch()
+    _, (finding,) = check(data)
+    assert finding.is_damage
+    assert "an old copy" in finding.what

@@ -114,6 +114,12 @@ def test_a_member_whose_log_has_lost_its_end_does_not_go_on_without_it(data: Pat
     assert len(read_identity(data).members) == 3
 
 
+def test_nor_does_one_that_was_shown_to_be_an_old_copy(data):
+    (data / "log" / "old-copy").touch()
+    with pytest.raises(BackupError, match="lacks its last records"):
+        begin_alone(configure(data))
+
+
 def test_nor_does_one_with_what_is_left_of_its_index(tmp_path: Path) -> None:
     data = fill(logged(tmp_path, lane=1), member_id=2)
     mark(data)

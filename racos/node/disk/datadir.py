@@ -24,6 +24,7 @@ from racos.node.disk.inspection import Inspection
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
 from racos.storage.ballast import BALLAST_NAME, Ballast
+from racos.storage.copy_mark import COPY_MARK_NAME, OldCopy, is_marked_copy, mark_copy
 from racos.storage.disk import Disk, DiskSpace, OsDisk, ReadOnlyDisk
 from racos.storage.identity import IDENTITY_NAME, IdentityError
 from racos.storage.index import DAMAGED, Index, erase, is_in_use, may_pass, means_damage
@@ -43,6 +44,7 @@ log = logging.getLogger(__name__)
 LOG_FOLDER: Final = "log"
 ASIDE: Final = "damaged-"
 ASIDE_MAX = 3  # then the operator has to look
+_BESIDE_SEGMENTS: Final = (VOW_NAME, MARK_NAME, REMOVED_NAME, COPY_MARK_NAME)
 
 
 class DataDir:
@@ -97,6 +99,8 @@ class DataDir:
         if not _has_log(folder):
             self._check_without_log(folder)
         disk = self._disk(folder)
+        if is_marked_copy(disk):
+            raise OldCopy(folder, f"an earlier start has left the file {COPY_MARK_NAME}")
         sizes = Sizes.of(disk.space().total)
         ballast = Ballast(disk, sizes.ballast)
         if disk.space().free < sizes.cramped:
@@ -187,6 +191,15 @@ class DataDir:
         else:
             raise error
 
+    def mark_as_copy(self, proof: str) -> OldCopy:
+        """So that no start succeeds any more; what to end with."""
+        folder = self._path / LOG_FOLDER
+        try:
+            mark_copy(self._disk(folder))
+        except OSError as error:
+            proof += f"; that cannot be noted here: {error.strerror}"
+        return OldCopy(folder, proof)
+
     def note_started(self) -> None:
         """A start on what `open` gave has succeeded."""
         self._unusable = None
@@ -244,7 +257,7 @@ def _has_log(folder: Path) -> bool:
     """Or any part of one; a new volume has a `lost+found`. A link that leads nowhere raises
     OSError: a disk that is not mounted is no damage."""
     names = os.listdir(folder) if os.path.lexists(folder) else []
-    return any(is_segment(name) or name in (VOW_NAME, MARK_NAME, REMOVED_NAME) for name in names)
+    return any(is_segment(name) or name in _BESIDE_SEGMENTS for name in names)
 
 
 def _tell_if_elsewhere(folder: Path) -> None:
