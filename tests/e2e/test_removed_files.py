@@ -11,6 +11,7 @@ from cluster import status
 from cluster.supervisor import LocalCluster
 from tests.compat.endpoints import channel
 from tests.e2e.calls import Client
+from tests.e2e.test_targets import run
 from tests.mqtt.processes import wait_until
 from tests.robustness.small_disk import Tmpfs
 
@@ -109,8 +110,7 @@ def test_nothing_is_put_aside_where_the_log_cannot_move():
         with closing(disk):
             shutil.copy(data / "log" / "vow", disk.inside)
             before = set(data.iterdir())
-            words = [*disk.prefix, sys.executable, "-m", "cluster.cli", "recover", str(data)]
-            done = subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
+            done = run("recover", data, before=disk.prefix)
         assert set(data.iterdir()) == before
         assert done.returncode == 1
-        assert f"{data / 'log'} is a mount point" in done.stderr
+        assert f"{data / 'log'} is a mount point" in done.stderr.decode()
