@@ -131,7 +131,8 @@ class Operator:
         if not self._away and self._has_settled() and (name := self._spare()):
             self._say(f"wipe {name}")
             self._cluster.kill(name)
-            shutil.rmtree(self._cluster.data_path(name))
+            if self._cluster.data_path(name).exists():  # it may only just have been started
+                shutil.rmtree(self._cluster.data_path(name))
             self._cluster.start(name)
 
     def _spare(self) -> str | None:

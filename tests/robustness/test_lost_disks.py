@@ -34,10 +34,12 @@ WIPED = "log and index wiped"
 GONE = "the whole directory gone"
 WITHOUT_LOG = "log gone"
 USUAL = [WIPED, "a bit of a body"]
+ALL = [WIPED, GONE, WITHOUT_LOG, *AIMED]
 
 
-async def test_one_of_three(three: LocalCluster) -> None:
-    kinds = amount(USUAL, [WIPED, GONE, WITHOUT_LOG, *AIMED])
+# A few for each cluster: a start no longer reads the first segment once the load has filled it.
+@pytest.mark.parametrize("kinds", amount([USUAL], [ALL[first::4] for first in range(4)]))
+async def test_one_of_three(three: LocalCluster, kinds) -> None:
     await harm_and_rebuild(three, ["n2"], [[kind] for kind in kinds])
 
 
@@ -57,6 +59,8 @@ async def test_a_bad_byte_beside_a_lost_disk_is_named_by_its_key(three: LocalClu
 
     async with Client("n3", three.endpoint("n3"), []) as client:
         assert (await client.put("lost", new_value(100_000), PATIENCE)).outcome is Outcome.OK
+    await kill(three, ["n1"])
+    await restart(three, ["n1"])  # it may have been sent two fragments, and have both in memory
     await until_healed(three)
     await until("pruned", lambda: three.figure("n1", "racos_fragments_surplus") == 0)
     await kill(three, ["n2", "n3"])
