@@ -10,8 +10,9 @@ is a spare, which is written second.
 
 from __future__ import annotations
 
+import logging
 import struct
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -28,6 +29,8 @@ _MAGIC = b"RACOSVOW"
 _HEAD = struct.Struct("<8sI")  # magic, CRC of the rest
 _BODY = struct.Struct("<Q??q")  # nonce, fresh, kept, upto; then the nonces met, 8 bytes each
 _NONCE = struct.Struct("<Q")
+
+_log = logging.getLogger(__name__)
 
 
 class Written(NamedTuple):
@@ -89,9 +92,11 @@ def write_vow(disk: Disk, written: Written) -> None:
 
 
 def _says(disk: Disk, name: str, written: Written) -> bool:
-    with suppress(Damaged):
+    try:
         return name in disk.list() and _read(disk, name) == written
-    return False
+    except Damaged as error:
+        _log.warning("vow.renewed %s", error)
+        return False
 
 
 def _read(disk: Disk, name: str) -> Written:

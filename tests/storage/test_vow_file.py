@@ -103,7 +103,7 @@ def test_each_of_the_two_files_brings_back_the_other(written):
 
 
 @pytest.mark.parametrize("length", [3, None], ids=["damaged", "behind"])
-def test_a_start_renews_the_spare(length):
+def test_a_start_renews_the_spare(length, caplog):
     disk = MemDisk()
     file = open_vow(disk, may_ask=True)
     earlier = disk.content(SPARE_NAME)
@@ -111,6 +111,7 @@ def test_a_start_renews_the_spare(length):
     disk.overwrite(SPARE_NAME, earlier[:length])
     assert open_vow(disk, may_ask=True).written == KEPT
     assert disk.content(SPARE_NAME) == disk.content(VOW_NAME)
+    assert ("spare-vow: damaged" in caplog.text) == (length is not None)
 
 
 def test_a_spare_without_a_log_proves_no_memory():
