@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import shutil
 from pathlib import Path
 
@@ -13,9 +14,11 @@ from racos.node.disk.datadir import ASIDE_MAX, LOG_FOLDER, DataDir, aside, set_a
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import identify
 from racos.storage.ballast import BALLAST_NAME
+from racos.storage.copy_mark import is_marked_copy, mark_copy
 from racos.storage.disk import OsDisk
 from racos.storage.index import DAMAGED
 from racos.storage.log import Damaged, LogError
+from racos.storage.memdisk import MemDisk
 from racos.storage.segment import segment_name
 from racos.storage.vow import VOW_NAME, Written, read_vow
 from tests.storage.test_log import commit
@@ -390,3 +393,27 @@ def test_an_old_copy_stays_where_it_is(tmp_path):
     with pytest.raises(LogError, match="an old copy"):
         mended(data)
     assert not aside(tmp_path)
+
+
+def test_the_mark_of_an_old_copy_outlasts_a_power_cut():
+    for seed in range(20):
+        disk = MemDisk(random.Random(seed))
+        mark_copy(disk)
+        disk.crash()
+        assert is_marked_copy(disk)
+
+
+def test_an_old_copy_on_a_full_disk_is_named_all_the_same(tmp_path, monkeypatch):
+    def full(*_):
+        raise OSError(28, "No space left on device")
+
+    monkeypatch.setattr(OsDisk, "create", full)
+    told = str(datadir(tmp_path).mark_as_copy("shown"))
+    assert "an old copy" in told
+    assert "cannot be noted here: No space left" in told
+
+
+def test_a_start_warns_of_a_mounted_log(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(Path, "is_mount", lambda path: path.name == LOG_FOLDER)
+    started(datadir(tmp_path))
+    assert f"files.elsewhere {tmp_path / LOG_FOLDER} is a mount point" in caplog.text

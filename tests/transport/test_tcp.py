@@ -121,6 +121,15 @@ async def test_three_nodes_exchange_frames_both_ways(cluster: Cluster) -> None:
         assert node.events == [("up", lane) for _, lane in node.events]
 
 
+async def test_a_frame_for_a_member_goes_to_that_one(cluster):
+    sender, *others = await cluster.start(3)
+    assert not sender.mesh.send_to_member(0xFF, b"for nobody")
+    for id_, node in zip(MEMBERS[1:], others, strict=True):
+        assert sender.mesh.send_to_member(id_, b"%x" % id_)
+        await node.wait(lambda node=node: node.frames)
+        assert node.frames == [(0, b"%x" % id_, [])]
+
+
 @pytest.mark.parametrize("host", ["127.0..1", "a" * 64 + ".localhost"])
 async def test_a_mistyped_host_is_named_and_the_next_address_is_tried(cluster, caplog, host):
     ports, wrong = free_ports(2), f"http://{host}:1"
