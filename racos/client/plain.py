@@ -18,6 +18,7 @@ from racos.client import client as async_client
 from racos.client.changes import Condition, Operation, Text
 from racos.client.client import Settings
 from racos.client.download import Download
+from racos.client.job import Job
 from racos.client.lease import Lease
 from racos.client.locks import Turn
 from racos.client.markers import WriteKey
@@ -130,7 +131,9 @@ class Client:
         with self._starting:
             loop, self._loop = self._loop, None
         try:
-            asyncio.run_coroutine_threadsafe(_end(list(self._sources), last), loop).result()
+            job = Job(_end(list(self._sources), last))
+            loop.call_soon_threadsafe(job.start)
+            job.result()
         finally:
             loop.call_soon_threadsafe(loop.stop)
             self._thread.join()
@@ -138,19 +141,22 @@ class Client:
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine of the async client. Who is interrupted cancels it."""
-        with self._starting:
-            if self._loop is None:
-                work.close()
-                raise RuntimeError("use the client inside of `with`")
-            future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        job = Job(work)
         try:
-            return future.result()
+            with self._starting:
+                if self._loop is None:
+                    work.close()
+                    raise RuntimeError("use the client inside of `with`")
+                self._loop.call_soon_threadsafe(job.start)
+            return job.result()
         except CancelledError:
             if self._loop is None:
                 raise RuntimeError("the client was closed meanwhile") from None
             raise
         except BaseException:
-            future.cancel()
+            with self._starting:
+                if self._loop is not None:
+                    self._loop.call_soon_threadsafe(job.cancel)
             raise
 
     # Writes.
