@@ -29,7 +29,11 @@ Password: TypeAlias = Annotated[
 
 ACCOUNT: Final = ("ETCDCTL_USER", "ETCDCTL_PASSWORD")
 _LOGIN_SECONDS: Final = 30.0
-_OPTIONS: Final = (("grpc.keepalive_timeout_ms", 20_000),)  # until sent data is confirmed
+_OPTIONS: Final = (
+    ("grpc.keepalive_timeout_ms", 20_000),  # until sent data is confirmed
+    # Else a stream has a thread, and an interrupt while it starts leaves `close` waiting for ever.
+    ("SingleThreadedUnaryStream", 1),
+)
 
 
 def channel(endpoint: str, tls: ClientTls) -> grpc.Channel:

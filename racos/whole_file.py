@@ -36,8 +36,8 @@ def whole_file(path: Path, mode: int | None = None, suffix: str = "") -> Generat
     draft = target.with_name(target.name + (suffix or f".{os.getpid()}.part"))
     with _named(path, draft):
         draft.unlink(missing_ok=True)
-        descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
         try:
+            descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
             with open(descriptor, "wb") as file:
                 if mode is None and target.exists():
                     shutil.copymode(target, draft)

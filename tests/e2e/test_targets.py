@@ -1,6 +1,7 @@
 """What people point the commands at: volumes, pipes, links, full disks, and any endpoint."""
 
 import os
+import signal
 import socket
 import stat
 import subprocess
@@ -14,6 +15,7 @@ import pytest
 
 from cluster import connection
 from cluster.commands import run as command
+from cluster.interruption import interruptible
 from cluster.spec import free_ports, lay_out
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
@@ -23,6 +25,7 @@ from racos.client.plain import Client
 from racos.tls.client import ClientTls
 from tests.e2e.backups import racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
+from tests.processes import running
 from tests.robustness.small_disk import Tmpfs
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -215,13 +218,45 @@ def test_a_backup_that_is_told_to_end_leaves_no_draft(tmp_path):
             f"--endpoint=127.0.0.1:{silent.getsockname()[1]}",
         ]
         saving = [sys.executable, "-m", "cluster.cli", *words]
-        with subprocess.Popen(saving, cwd=ROOT, env=CLEAN) as process:
+        with running(saving, cwd=ROOT, env=CLEAN) as process:
             silent.settimeout(30)
             with silent.accept()[0]:
                 assert len(contents(tmp_path)) == 1
                 process.terminate()
                 assert process.wait(30) != 0
     assert contents(tmp_path) == {}
+
+
+@pytest.mark.parametrize("action", ["save", "get", "put"])
+def test_a_command_ends_wherever_it_is_told_to(node, tmp_path, action):
+    file, endpoint = tmp_path / "file", f"={node.endpoints()[0]}"
+    file.write_bytes(VALUE)
+    words = {
+        "save": ["snapshot", "save", file, "--endpoint" + endpoint],
+        "get": ["get", "k", file, "--endpoints" + endpoint],
+        "put": ["put", "k", file, "--endpoints" + endpoint],
+    }[action]
+    interrupter = [sys.executable, "-m", "tests.e2e.interrupter", tmp_path, *words]
+    done = subprocess.run(
+        interrupter, cwd=ROOT, env=CLEAN, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr[-3000:]
+    *wrong, places = done.stdout.splitlines()
+    assert wrong == []
+    assert int(places) > 100
+
+
+def test_an_interrupt_that_meets_a_finalizer_is_not_lost():
+    class Garbage:
+        def __del__(self):
+            signal.raise_signal(signal.SIGTERM)
+
+    def go_on():
+        Garbage()
+        time.sleep(10)
+
+    with pytest.raises(KeyboardInterrupt), interruptible():
+        go_on()
 
 
 def test_no_node_begins_empty_where_a_restore_was_killed(node, tmp_path):
