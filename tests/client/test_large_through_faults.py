@@ -16,6 +16,7 @@ from racos.client.manifest import VALUES
 from racos.client.upload import PIECE_BYTES
 from tests.e2e.backups import etcdctl
 from tests.e2e.serving import ROOT
+from tests.processes import running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -29,8 +30,8 @@ def data(seed: int) -> bytes:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LocalCluster]:
     """One whose history may be compacted."""
-    with LocalCluster(3) as running:
-        yield running
+    with LocalCluster(3) as started:
+        yield started
 
 
 async def test_a_member_dies_while_it_is_put_and_while_it_is_read(cluster: LocalCluster) -> None:
@@ -93,7 +94,7 @@ def test_a_command_that_is_killed_leaves_nothing_for_long(cluster: LocalCluster)
             "-",
             f"--endpoints={endpoints}",
         ]
-        with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE) as putting:
+        with running(command, cwd=ROOT, stdin=subprocess.PIPE) as putting:
             assert putting.stdin is not None
             putting.stdin.write(data(1))
             putting.stdin.flush()

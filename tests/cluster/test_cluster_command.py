@@ -20,6 +20,7 @@ from cluster.spec import free_ports
 from cluster.supervisor import LocalCluster
 from tests.cluster.standin import free_base_port
 from tests.mqtt.processes import wait_until
+from tests.processes import running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -188,18 +189,13 @@ def test_racos_etcd_tells_when_it_is_ready_and_stops_in_order(tmp_path: Path) ->
         f"--listen-peer-urls=http://127.0.0.1:{peer}",
         f"--initial-advertise-peer-urls=http://127.0.0.1:{peer}",
     ]
-    with subprocess.Popen(
-        command, cwd=ROOT, env=ENVIRON, stderr=subprocess.PIPE, text=True
-    ) as server:
+    with running(command, cwd=ROOT, env=ENVIRON, stderr=subprocess.PIPE, text=True) as server:
         assert server.stderr is not None
-        try:
-            while "ready to serve client requests" not in (line := server.stderr.readline()):
-                assert line, "the server ended without being ready"
-            assert etcdctl(f"127.0.0.1:{client}", "put", "a", "b") == "OK\n"
-            server.send_signal(signal.SIGTERM)
-            assert server.wait(TIMEOUT) == 0
-        finally:
-            server.kill()
+        while "ready to serve client requests" not in (line := server.stderr.readline()):
+            assert line, "the server ended without being ready"
+        assert etcdctl(f"127.0.0.1:{client}", "put", "a", "b") == "OK\n"
+        server.send_signal(signal.SIGTERM)
+        assert server.wait(TIMEOUT) == 0
 
 
 def test_both_versions_of_etcd_that_we_tell_are_one() -> None:

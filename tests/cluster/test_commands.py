@@ -20,6 +20,7 @@ from cluster.spec import STATE_FILE
 from cluster.supervisor import LocalCluster, State
 from racos import __version__
 from tests.cluster.standin import free_base_port, standin_command
+from tests.processes import running
 
 pytestmark = pytest.mark.process
 
@@ -309,7 +310,7 @@ def test_a_foreground_cluster_tells_of_ends_and_stops_when_interrupted(
     data_dir = tmp_path / "cluster"
     command = [sys.executable, "-c", FOREGROUND, "cluster", "up", "--nodes", "2"]
     command += ["--data-dir", str(data_dir), "--client-port", str(free_base_port(3))]
-    with subprocess.Popen(
+    with running(
         command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as foreground:
         assert foreground.stdout is not None

@@ -21,6 +21,7 @@ from racos.client.manifest import VALUES
 from tests.compat.endpoints import memory_server
 from tests.e2e.backups import etcdctl
 from tests.e2e.serving import ROOT
+from tests.processes import running
 
 pytestmark = pytest.mark.process
 
@@ -142,9 +143,7 @@ def test_a_reader_that_has_enough(address: str) -> None:
     with plain.Client(address) as client:
         client.put("k", LARGE)
     command = [sys.executable, "-m", "cluster.cli", "get", "k", "--endpoints", address]
-    with subprocess.Popen(
-        command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-    ) as getting:
+    with running(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as getting:
         assert getting.stdout is not None
         assert getting.stderr is not None
         assert getting.stdout.read(10) == LARGE[:10]

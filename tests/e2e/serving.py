@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.processes import running
+
 ROOT = Path(__file__).parents[2]
 PATIENCE = 30.0  # seconds for a node to start or to end
 
@@ -47,21 +49,16 @@ def serve(
 @contextmanager
 def serving(flags: Sequence[str]) -> Iterator[subprocess.Popen[str]]:
     """A node that is ready; killed at the end if it still runs."""
-    with subprocess.Popen(
-        command(flags), cwd=ROOT, env=CLEAN, stderr=subprocess.PIPE, text=True
-    ) as process:
+    with running(command(flags), cwd=ROOT, env=CLEAN, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
-        try:
-            told = []
-            for line in process.stderr:
-                told.append(line)
-                if "ready to serve client requests" in line:
-                    break
-            else:
-                raise AssertionError(f"ended without being ready: {told}")
-            yield process
-        finally:
-            process.kill()
+        told = []
+        for line in process.stderr:
+            told.append(line)
+            if "ready to serve client requests" in line:
+                break
+        else:
+            raise AssertionError(f"ended without being ready: {told}")
+        yield process
 
 
 def refusal(ended: Ended) -> str:

@@ -23,6 +23,7 @@ from tests.compat.endpoints import channel
 from tests.e2e.calls import Client, Watch
 from tests.e2e.serving import CLEAN, ROOT, command, serving
 from tests.mqtt.processes import wait_until
+from tests.processes import running
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -81,9 +82,7 @@ def test_a_write_under_way_is_carried_out_before_the_end_if_it_can_be(has_quorum
 def test_without_standard_streams_no_file_takes_their_place(tmp_path: Path) -> None:
     spec = lay_out(1, system="racos", client_port=0)
     words = command(spec.node_flags(spec.nodes[0], tmp_path / "n1"))
-    with subprocess.Popen(
-        ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *words], cwd=ROOT
-    ) as process:
+    with running(["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *words], cwd=ROOT) as process:
         try:
             wait_until((tmp_path / "n1" / "index").exists, "its files")
             assert {os.readlink(f"/proc/{process.pid}/fd/{fd}") for fd in range(3)} == {os.devnull}
@@ -118,18 +117,15 @@ def test_the_first_process_of_a_container_can_be_ended_before_it_serves(tmp_path
             f"--initial-cluster=n1={other},n2={own}",
             f"--initial-advertise-peer-urls={own}",
         ]
-        with subprocess.Popen(
+        with running(
             [*alone, *command(flags)], cwd=ROOT, env=CLEAN, stderr=subprocess.PIPE, text=True
         ) as process:
-            try:
-                assert process.stderr is not None
-                assert "server.start" in process.stderr.readline()
-                silent.accept()[0].close()  # it asks who the members are
-                children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text()
-                os.kill(int(children), signal.SIGTERM)
-                assert process.wait(PATIENCE) == 128 + signal.SIGTERM
-            finally:
-                process.kill()
+            assert process.stderr is not None
+            assert "server.start" in process.stderr.readline()
+            silent.accept()[0].close()  # it asks who the members are
+            children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text()
+            os.kill(int(children), signal.SIGTERM)
+            assert process.wait(PATIENCE) == 128 + signal.SIGTERM
 
 
 def _put_until_refused(client: Client, value: bytes) -> int:

@@ -12,6 +12,7 @@ from cluster.process import State
 from cluster.supervisor import LocalCluster
 from tests import forks
 from tests.mqtt.processes import wait_until
+from tests.processes import running
 from tests.robustness.history import Found, Kind, Operation, Outcome
 from tests.robustness.load import PUTS, Load
 from tests.robustness.test_filled_disks import unexplained
@@ -49,7 +50,7 @@ def test_forked_members_have_different_parents_and_tell_how_they_ended():
 @pytest.mark.process
 def test_forked_nodes_do_not_outlive_tests_that_are_killed(tmp_path):
     words, root = [sys.executable, "-c", _OWNER, tmp_path], Path(__file__).parents[2]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root) as owner:
+    with running(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root) as owner:
         owner.stdout.readline()
         cluster = LocalCluster.open(tmp_path)
         assert cluster.state("n1") is State.RUNNING

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.processes import running
+
 pytestmark = pytest.mark.process
 
 WAIT = 20.0  # seconds
@@ -22,7 +24,7 @@ def children(pid: int) -> list[int]:
 
 def test_workers_end_when_their_parent_is_killed() -> None:
     command = [sys.executable, "-m", "cluster.cli", "sim", "--seeds", "1000", "--jobs", "2"]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as parent:
+    with running(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as parent:
         until = time.monotonic() + WAIT
         while len(pids := children(parent.pid)) < 2:
             assert time.monotonic() < until

@@ -19,6 +19,7 @@ from racos.storage.identity import (
     check_or_create,
     read_identity,
 )
+from tests.processes import running
 
 
 def test_created_once_then_checked(tmp_path: Path) -> None:
@@ -174,7 +175,7 @@ def test_a_killed_process_leaves_no_lock(tmp_path: Path) -> None:
         "import sys; from racos.storage.identity import DirectoryLock;"
         "lock = DirectoryLock(sys.argv[1]); print('locked', flush=True); sys.stdin.read()"
     )
-    with subprocess.Popen(
+    with running(
         [sys.executable, "-c", code, str(tmp_path)],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -11,6 +11,7 @@ import pytest
 from racos.mvcc.shelf import KEYS_END
 from racos.storage.index import Index
 from tests.e2e.serving import ROOT
+from tests.processes import running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -51,7 +52,7 @@ while True:
 def write_until_killed(directory: Path, reports: int) -> int:
     """The step up to which a flush had ended when the writer was killed."""
     command = [sys.executable, "-c", WRITER, str(directory)]
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+    with running(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         lines = [process.stdout.readline() for _ in range(reports)]
         process.kill()
