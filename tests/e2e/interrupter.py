@@ -58,7 +58,7 @@ def outcome(command, words):
     try:
         with redirect_stdout(io.StringIO()):
             return command.main(list(words), standalone_mode=False)
-    except Exception as error:
+    except Exception as error:  # a wrong end, which is printed
         return repr(error)
     finally:
         set_handler(signal.SIGTERM, signal.SIG_DFL)
