@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import socket
 import threading
 from collections.abc import AsyncIterator
@@ -346,3 +347,21 @@ def test_threads_that_wait_end_with_the_plain_client(caplog) -> None:
     thread.join(PATIENCE)
     assert ended
     assert not [record for record in caplog.records if record.name == "asyncio"]
+
+
+def test_an_interrupt_cancels_the_call(address: str) -> None:
+    ended = threading.Event()
+
+    async def work() -> None:
+        await asyncio.sleep(0.1)  # the caller waits by then
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+        try:
+            await asyncio.sleep(2 * PATIENCE)
+        finally:
+            ended.set()
+
+    with plain.Client(address) as client:
+        with pytest.raises(KeyboardInterrupt):
+            client.run(work())
+        assert ended.wait(PATIENCE)
+        assert client.put("after", "1").revision
