@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -27,6 +26,7 @@ from racos.tls.client import ClientTls
 from .cases import Case
 from .compare import Plan, compare
 from .drive import BenchError
+from .local import interruptible
 from .overview import print_cut_short, print_overview
 from .report import figures_of, print_report
 from .result import Comparison
@@ -203,15 +203,13 @@ def _print_json(figures: dict[str, Any]) -> None:
 def _refusals() -> Iterator[None]:
     """What goes wrong inside is one line on stderr and exit code 1. SIGTERM ends it in order, as
     Ctrl-C does."""
-    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        yield
+        with interruptible():
+            yield
     except ModuleNotFoundError as error:
         _refuse(f"{error.name} is not installed: pip install 'racos[bench]'")
     except (BenchError, OSError) as error:
         _refuse(str(error))
-    finally:
-        signal.signal(signal.SIGTERM, before)
 
 
 def _places(endpoints: str, tls: ClientTls) -> tuple[str, ...]:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import signal
 import sys
 import time
 from collections import deque
 from collections.abc import Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NoReturn
 
@@ -19,6 +19,7 @@ from .certs import certs_command
 from .find import NotFound
 from .fsck import fsck_command
 from .help import Commands
+from .interruption import interruptible
 from .machine import act_as_owner, running_clusters
 from .output import Output
 from .recover import recover_command
@@ -189,22 +190,21 @@ def up(
         print(f"the cluster in {cluster.directory} runs already", file=sys.stderr)
         print("\n".join(cluster.exports()))
         return
-    if not detach:
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
-    ran = [name for name in cluster.names if cluster.state(name) is not State.GONE]
-    try:
-        _start_and_report(cluster)
-    except (ClusterError, KeyboardInterrupt):
-        for name in cluster.names:
-            if name not in ran and cluster.state(name) is not State.GONE:
-                cluster.stop(name)
-        raise
-    print("\n".join(cluster.exports()), flush=True)
-    if show:
-        demo(data_dir)
-    if not detach:
-        print("Ctrl-C stops the cluster.", file=sys.stderr)
-        _watch_until_interrupted(cluster)
+    with nullcontext() if detach else interruptible():
+        ran = [name for name in cluster.names if cluster.state(name) is not State.GONE]
+        try:
+            _start_and_report(cluster)
+        except (ClusterError, KeyboardInterrupt):
+            for name in cluster.names:
+                if name not in ran and cluster.state(name) is not State.GONE:
+                    cluster.stop(name)
+            raise
+        print("\n".join(cluster.exports()), flush=True)
+        if show:
+            demo(data_dir)
+        if not detach:
+            print("Ctrl-C stops the cluster.", file=sys.stderr)
+            _watch_until_interrupted(cluster)
 
 
 @cluster_app.command()
