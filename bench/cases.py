@@ -157,6 +157,7 @@ class Case:
     kill: float = 0.0  # seconds into the window when a node is killed; 0: none is
     pause: int = 0  # a node without clients stands still for so many of each PAUSE_PERIOD_MS
     back: float = 0.0  # seconds into the window when the nodes that are down start; 0: never
+    rotate: bool = False  # each operation goes to the next node, whichever client has it
 
     def __post_init__(self) -> None:
         kind = _KINDS.get(self.workload)
@@ -178,6 +179,8 @@ class Case:
             raise ValueError(f"{self.workload} needs values of at least {kind.size_min} bytes")
         if self.kill and self.workload not in _FAULT_WORKLOADS:
             raise ValueError(f"{self.workload} does not try again, so it cannot lose a node")
+        if self.rotate and (self.uses_streams or self.counts_events):
+            raise ValueError(f"{self.workload} has streams, which stay at their node: no rotate")
         if kind.distribution:
             self._check_distribution()
 
@@ -192,7 +195,7 @@ class Case:
     def parse(cls, text: str) -> Case:
         """A case from NAME[:SIZE[:CLIENTS[:DISTRIBUTION]]][,OPTION=NUMBER].. ; raises ValueError.
 
-        Options: rate, keys, down, back, kill, pause.
+        Options: rate, keys, down, back, kill, pause, rotate.
         """
         head, *options = text.strip().split(",")
         name, *rest = head.split(":")
@@ -230,8 +233,10 @@ class Case:
                 return replace(self, kill=_seconds(number))
             case "pause":
                 return replace(self, pause=parse_count(number))
+            case "rotate" if number.strip() in ("0", "1"):
+                return replace(self, rotate=number.strip() == "1")
         raise ValueError(
-            f"{option!r} is no option: want rate=, keys=, down=, back=, kill= or pause="
+            f"{option!r} is no option: want rate=, keys=, down=, back=, kill=, pause= or rotate=1"
         )
 
     @property
@@ -258,6 +263,8 @@ class Case:
             parts.append(f"a node killed after {self.kill:g} s")
         if self.pause:
             parts.append(f"a node paused for {self.pause} of {PAUSE_PERIOD_MS} ms")
+        if self.rotate:
+            parts.append("rotating")
         return ", ".join(parts)
 
     @property

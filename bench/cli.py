@@ -52,7 +52,7 @@ _WORKLOAD = (
     f"Names: {', '.join(WORKLOADS)}. Distributions of keys: {', '.join(DISTRIBUTIONS)}. "
     "Options: rate (per second), keys, down (nodes), back (these, after seconds), "
     "kill (a node, after seconds), "
-    "pause (a node, for milliseconds of each 100)."
+    "pause (a node, for milliseconds of each 100), rotate (1: each operation to the next node)."
 )
 Workloads = Annotated[
     list[str] | None,

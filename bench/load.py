@@ -107,6 +107,29 @@ class Client(Exchange):
         self._load.lose(self, reason, now)
 
 
+class RotatingClient(Client):
+    """One of several that take the endpoints in turn, as those who share etcd's Go client do.
+
+    The requests of one operation stay together: another member may not have the revision yet that
+    the first of them has seen.
+    """
+
+    __slots__ = ("_placed",)
+
+    def __init__(self, load: Load, number: int, connection: Connection) -> None:
+        super().__init__(load, number, connection)
+        self._placed = -1  # the operation for which it has its connection
+
+    def send(self, now: float) -> None:
+        if self._placed != self.number:
+            self._placed = self.number
+            if not self._load.rotate(self):
+                return
+            # By itself only a connection that is being read is flushed.
+            asyncio.get_running_loop().call_soon(self.connection.flush)
+        super().send(now)
+
+
 class StreamClient(Client):
     """A client that asks over a stream of its own: one message there, one back or some."""
 
@@ -172,6 +195,7 @@ class Load:
         tolerant: bool = False,
         rate: float = 0.0,
         streams: bool = False,
+        rotates: bool = False,
     ) -> None:
         """`rate` in operations per second, of an open loop; 0 is a closed one."""
         if clients < 1 or connections < 1 or not endpoints:
@@ -198,7 +222,8 @@ class Load:
         self._arrivals: Arrivals | None = None  # of an open loop
         self._ticker: Ticker | None = None
         self._idle: deque[Client] = deque()  # clients that wait for an arrival
-        self._kind = StreamClient if streams else Client
+        self._kind = StreamClient if streams else RotatingClient if rotates else Client
+        self._turn = first  # of the connections, where clients rotate
         self._clients_streaming: list[StreamClient] = []
         self._unsent = 0
 
@@ -275,6 +300,12 @@ class Load:
         if not due:
             self._idle.append(client)
         return due
+
+    def rotate(self, client: Client) -> bool:
+        """Give it the next connection; whether it has one that is open."""
+        client.connection = self._connections[self._turn % len(self._connections)]
+        self._turn += 1
+        return self._connect(client)
 
     def refuse(self, client: Client, outcome: Outcome, now: float) -> None:
         """A call that was answered with an error."""

@@ -75,6 +75,7 @@ def runner_of(spec: Spec, values: Values) -> Runner:
         tolerant=spec.tolerant,
         rate=rate,
         streams=case.uses_streams,
+        rotates=case.rotate,
     )
     if isinstance(workload, Kube) and spec.first == 0:
         return _Watched(load, KubeWatches(workload, spec.endpoints, spec.timeout, load.fail))

@@ -33,6 +33,7 @@ def test_no_sizes(text: str) -> None:
         ("ycsb-a", Case("ycsb-a", 1024, 100, "zipfian")),
         ("ycsb-d:64k:32", Case("ycsb-d", 65536, 32, "latest")),
         ("ycsb-d:::uniform", Case("ycsb-d", 1024, 100, "uniform")),
+        ("put,rotate=1", Case("put", 256, 100, rotate=True)),
         ("put,rate=2k", Case("put", 256, 100, rate=2000)),
         ("page:1k:4,keys=1m", Case("page", 1024, 4, keys=1_000_000)),
         ("put:64k:32,down=1,kill=0.5", Case("put", 65536, 32, down=1, kill=0.5)),
@@ -64,6 +65,9 @@ def test_cases_as_people_type_them(text: str, case: Case) -> None:
         ("put,kill=-1", "cannot be negative"),
         ("put,pause=100", "milliseconds of each 100, and less than that"),
         ("put,pause=50,down=1", "does not go with down or kill"),
+        ("put,rotate=yes", "is no option: .* rotate=1"),
+        ("watch,rotate=1", "stay at their node"),
+        ("lease-keepalive,rotate=1", "stay at their node"),
         ("txn,kill=1", "does not try again"),
     ],
 )

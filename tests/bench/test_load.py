@@ -12,10 +12,12 @@ from typing import Any
 
 import pytest
 
+from bench.cases import Case
 from bench.frames import Outcome
 from bench.leases import GrantAll, Grants, KeepAlives
 from bench.load import Client, Load, LoadError, LoadResult, StreamClient, Window
 from bench.probe import leader_position, member_status
+from bench.runner import Spec, runner_of
 from bench.workload import Gets, Puts, Values, Workload, framed, message
 from cluster.supervisor import Supervisor
 from etcdshim.http2.server import Server
@@ -403,3 +405,39 @@ async def test_answer_that_nobody_asked_for_is_found() -> None:
     load.fail = failures.append  # type: ignore[method-assign, assignment]
     StreamClient(load, 0, connection).heard(b"", 1.0)
     assert failures == ["host:1: an answer that nobody asked for"]
+
+
+@pytest.mark.parametrize(("option", "calls"), [("", [9, 0, 0]), (",rotate=1", [3, 3, 3])])
+async def test_a_client_stays_at_its_node_unless_it_rotates(option, calls):
+    apps = [Answering() for _ in calls]
+    async with serving(apps[0]) as one, serving(apps[1]) as two, serving(apps[2]) as three:
+        spec = Spec(
+            case=Case.parse(f"put:8:1{option}"),
+            endpoints=[one, two, three],
+            clients=1,
+            first=0,
+            keys=1,
+            connections=1,
+            timeout=10.0,
+            seed=1,
+            tolerant=False,
+            fill_from=None,
+            fill_endpoints=[],
+            token=1,
+        )
+        await run(runner_of(spec, Values(8, seed=1)), count=9)
+    assert [app.revision for app in apps] == calls
+
+
+async def test_the_requests_of_an_operation_do_not_rotate():
+    class Twice(Puts):
+        answers = 0
+
+        def check(self, number, body):
+            self.answers += 1
+            return 0 if self.answers % 2 else super().check(number, body)
+
+    apps = [Answering(), Answering()]
+    async with serving(apps[0]) as one, serving(apps[1]) as two:
+        await run(Load(Twice(Values(8, seed=1), 1), [one, two], clients=1, rotates=True), count=3)
+    assert [app.revision for app in apps] == [4, 2]
