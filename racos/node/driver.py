@@ -123,6 +123,7 @@ class Driver:
             hello = hello._replace(directory=world.vow.written.nonce, member_id=options.member_id)
         self.member_id = options.member_id
         self._flusher, self._sync_seconds = world.flusher, world.sync_seconds
+        self._contention = world.contention
         self._stragglers = Stragglers(settings, world)
         self.stall = Stall(world.report, options.limits.request_seconds)
         self._clock = world.clock
@@ -896,7 +897,7 @@ class Driver:
             if self._hello is not None and self.votes:
                 self._compare_times(self._hello, live, now)
                 self._tell_of_space(self._hello)
-                self._follow_delays(live)
+                self._follow_delays(live, now)
             if self._hello is not None and now - self._greeted_at >= GREET_SECONDS:
                 self._greet(self._hello)
 
@@ -906,7 +907,7 @@ class Driver:
         if self._hello is not None and self._hello.reads_from != reads.own:
             self._greet(self._hello._replace(reads_from=reads.own))
 
-    def _follow_delays(self, live: int) -> None:
+    def _follow_delays(self, live: int, now: float) -> None:
         """A value needs the nearest members; a batch all that are waited for."""
         peers, needed = self.replica.peers, self.quorum.data
         ways = {lane: peers.trips.way(lane) for lane in bits(live)}
@@ -914,7 +915,7 @@ class Driver:
         # The window has room for two batches of a far member only (`racos.node.stragglers`).
         awaited = 0 if peers.ahead else live & ~(peers.far | peers.slower)
         trip = max([ways[lane] for lane in bits(awaited)], default=0.0)
-        self.batcher.pacing.note_times(trip, self._sync_seconds())
+        self.batcher.pacing.note_times(trip, self._sync_seconds(), self._contention(now))
 
     def _tell_of_space(self, said: wire.Hello) -> None:
         """What the others have to know for a defragmentation."""

@@ -59,6 +59,7 @@ from racos.mvcc.members.commands import MemberUpdate
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
 from racos.node.certificates import open_credentials
+from racos.node.contention import Contention
 from racos.node.disk.datadir import DataDir
 from racos.node.disk.flusher import LogFlusher
 from racos.node.disk.free_space import Sizes
@@ -252,6 +253,7 @@ class Node:
             round_trips=self.mesh.round_trips,
             pause_seconds=self._late.pauses.usual,
             long_sync_seconds=self.flusher.long_syncs.usual,
+            contention=Contention().share,
         )
         founding = Quorum(config.n, config.f, config.k)
         if config.engine == LANES:

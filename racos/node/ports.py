@@ -55,6 +55,8 @@ class World(NamedTuple):
     # As of now, if they come again and again: pauses of the process, and syncs far above the least.
     pause_seconds: Callable[[float], float] = lambda _now: 0.0
     long_sync_seconds: Callable[[float], float] = lambda _now: 0.0
+    # Likewise: for which share of its time it has lately waited for a processor.
+    contention: Callable[[float], float] = lambda _now: 0.0
 
 
 class Options(NamedTuple):

@@ -21,6 +21,10 @@ the others still code theirs.
 A lane with `regulars` does not guess how long to wait. It proposes when they are all back. If
 another lane is quicker, it holds its slot in that round until then, and the round's sync waits too.
 
+Where members wait for processors, rounds that overlap slow each other down. There a `pool` of
+workers is gathered into one round, even if no lane has more than one of them. Elsewhere a further
+round costs less than that wait.
+
 Where syncs are slow, as on disks behind a network, few clients are a case of their own. If they
 write again as soon as they are answered, even one in each lane is waited for: out of step, each put
 would wait for the rest of another's sync before its own. If they come at random, nobody is waited
@@ -38,6 +42,7 @@ from __future__ import annotations
 from math import inf
 from typing import Final, NamedTuple
 
+from racos.node.requests.pool import Pool
 from racos.node.requests.regulars import IN_VAIN, Regulars
 
 _SMOOTHING: Final = 0.1  # weight of the newest measurement
@@ -48,6 +53,7 @@ _FEW_A_SECOND: Final = 300  # of a lane: in a long round even few clients make l
 _PROMPT: Final = 0.7  # share of batches that began right after an answer; at random it is less
 _ALIKE: Final = 4  # rounds with the same lanes, after which a sync counts on these
 SLOW_SYNC_SECONDS: Final = 0.0015  # from here on, a timer or a thread costs less than a sync
+CONTENDED: Final = 0.12  # share of its time in which a member waits for a processor
 IN_FLIGHT: Final = 4  # batches of a lane
 
 
@@ -66,6 +72,9 @@ class Patience(NamedTuple):
     share_back: float = 0.15  # in the place of `share`, once the clients of the own lane are back
     timer_seconds: float = 0.001  # no wait is shorter (`racos.node.ports.WAKE_SECONDS_MIN`)
     share_regulars: float = 2.0  # for regulars, and a timer more; it ends when they are back
+    share_pool: float = 1.5  # in the place of `share`, for a pool
+    share_rest: float = 0.15  # for the rest of it, once the own lane has its part
+    sync_share_pool: float = 0.75  # in the place of `sync_share`, while it keeps to the same lanes
 
 
 ALONE = Patience(share=0.0, sync_share=0.0)
@@ -74,9 +83,11 @@ ALONE = Patience(share=0.0, sync_share=0.0)
 class Pacing:
     __slots__ = (
         "_answered_at",
+        "_back_at",
         "_commands",
         "_expected",
         "_heard_round",
+        "_is_contended",
         "_is_paced",
         "_lanes",
         "_lanes_before",
@@ -84,6 +95,7 @@ class Pacing:
         "_own_round",
         "_passed_round",
         "_patience",
+        "_pool",
         "_prompt",
         "_proposed_at",
         "_read_round",
@@ -109,6 +121,9 @@ class Pacing:
         self.held_until = inf  # the own slot of a round that others have begun; inf: none is
         self._regulars = Regulars()
         self._regulars_seconds = 0.0  # how long they are waited for
+        self._pool = Pool()
+        self._is_contended = False  # it waits for processors, and not for a slow disk
+        self._back_at = inf  # when the own lane had its part of the pool
         self._own_round = -1  # of the last proposal
         self._rest = inf  # seconds from an answer to the first command of the last batch
         self._slow_sync = 0.0  # its seconds, where a round is mostly that
@@ -131,14 +146,17 @@ class Pacing:
         self._lanes_in_step = 0  # those of these that had one before that, too
         self._rounds_alike = 0  # so many in a row had the same lanes as the one before
 
-    def note_times(self, trip: float, sync: float) -> None:
-        """What distance, and a sync here, take at least."""
+    def note_times(self, trip: float, sync: float, contention: float = 0.0) -> None:
+        """What distance, and a sync here, take at least; and for which share of its time this
+        member waits for a processor."""
         self.trip = trip
         self._slow_sync = sync if sync >= SLOW_SYNC_SECONDS and not trip else 0.0
+        self._is_contended = contention >= CONTENDED and not self._slow_sync
 
     def heard(self, lane: int, round_: int, now: float) -> None:
         """A batch of another lane came."""
         self._heard_round = max(self._heard_round, round_)
+        self._pool.rounds.append(round_)
         self._note_round(round_, now)
         if round_ == self._round:
             self._lanes |= 1 << lane
@@ -186,14 +204,17 @@ class Pacing:
         if self._regulars.are_awaited and self._lanes | self._lanes_before:
             late = (now - self._round_since) / max(self._seconds, self._patience.timer_seconds)
             self._regulars.delayed(IN_VAIN if commands < self._expected else late)
-        self.held_until = inf
+        self._pool.rounds.append(round_)
+        if self._pool.is_awaited and commands < self._expected and now >= self._pool_deadline():
+            self._pool.stayed_away()
+        self.held_until = self._back_at = inf
         self.proposed_commands += commands
         self._commands += _SMOOTHING * (commands - self._commands)
         if self._slow_sync:
             are_many = self._commands >= max(_FEW, _FEW_A_SECOND * self._seconds)
             self._is_paced = are_many or self._prompt >= _PROMPT
         else:
-            self._is_paced = self._commands >= self._patience.commands_min
+            self._is_paced = self._commands >= self._patience.commands_min or self._pool.is_crowded
         self._reads *= 1 - _SMOOTHING
         self._passed_round = self._own_round = round_
         self._proposed_at = now
@@ -224,17 +245,22 @@ class Pacing:
         many commands wait, and so many more batches are in flight."""
         self._expected = max(self._expected, waiting) + answered
         self._answered_at = self._since  # which `answered` has just set
-        self._count_regulars(size, in_flight)
+        # Not where rounds overlap, or batches have syncs of their own.
+        patience = self._patience
+        may_wait = patience.share > 0 and not self.trip and size < patience.sync_bytes_min
+        self._count_regulars(in_flight, may_wait=may_wait)
+        if may_wait and self._is_contended:
+            self._pool.counted(self._own_round - in_flight, answered, waiting)
+        else:
+            self._pool.ignore()
 
-    def _count_regulars(self, size: int, in_flight: int) -> None:
-        """None are waited for where rounds overlap, or batches have syncs of their own. Nor are
-        those who also read: the last of them comes long after the others."""
+    def _count_regulars(self, in_flight: int, *, may_wait: bool) -> None:
+        """Those who also read are not waited for: the last of them comes long after the others."""
         if in_flight:  # the newest batch did not wait for an answer: somebody writes by the clock
             self._rest = inf
         patience = self._patience
         wait = patience.share_regulars * min(self._seconds, patience.seconds_max)
         self._regulars_seconds = wait + patience.timer_seconds
-        may_wait = patience.share > 0 and not self.trip and size < patience.sync_bytes_min
         only_write = _MOSTLY * self._reads < self._commands
         rest = self._rest / self._seconds if may_wait and only_write and self._seconds else inf
         self._regulars.counted(self._own_round, self._expected, rest)
@@ -268,12 +294,23 @@ class Pacing:
             return now
         if are_regulars and not is_alone:
             return now if are_back else self._since + self._regulars_seconds
+        if self._pool.is_awaited and not are_back:
+            return self._pool_deadline()
+        rest = patience.share_rest * self._seconds
+        if self._pool.is_awaited and not is_alone and 2 * rest >= patience.timer_seconds:
+            # The first lane that has its part is ahead of the others by a few calls.
+            self._back_at = min(self._back_at, now)
+            return min(self._back_at + rest, self._pool_deadline())
         mixed = min(self._reads / max(self._commands, 1.0), 1.0)
         share = patience.share_back if are_back else patience.share
         # Beside a slow sync a read or two are short: if these clients are back, so are the others.
         if not (self._slow_sync and are_back) or self.is_mostly_read:
             share += mixed * (patience.share_mixed - share)
         return self._since + min(share * self._seconds, patience.seconds_max)
+
+    def _pool_deadline(self) -> float:
+        patience = self._patience
+        return self._since + patience.share_pool * min(self._seconds, patience.seconds_max)
 
     def _overlaps(self) -> bool:
         """Not where a round is mostly work: more rounds would be more work."""
@@ -299,4 +336,6 @@ class Pacing:
             return since + min(patience.sync_share * self._slow_sync, patience.seconds_max)
         if self.trip and self._overlaps():
             return now
-        return since + min(patience.sync_share * self._seconds, patience.seconds_max)
+        are_sure = self._pool.is_awaited and self._rounds_alike >= _ALIKE
+        share = patience.sync_share_pool if are_sure else patience.sync_share
+        return since + min(share * self._seconds, patience.seconds_max)
