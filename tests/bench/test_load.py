@@ -14,6 +14,7 @@ import pytest
 
 from bench.cases import Case
 from bench.frames import Outcome
+from bench.h2 import Connection
 from bench.leases import GrantAll, Grants, KeepAlives
 from bench.load import Client, Load, LoadError, LoadResult, StreamClient, Window
 from bench.probe import leader_position, member_status
@@ -240,11 +241,12 @@ async def test_silence_is_an_error_in_time() -> None:
             await run(Load(puts_of(1), [endpoint], clients=2, timeout=0.1))
 
 
-async def test_clients_of_a_lost_endpoint_move() -> None:
+@pytest.mark.parametrize("rotates", [False, True])
+async def test_clients_of_a_lost_endpoint_move(rotates: bool) -> None:
     staying = Answering()
     async with serving(staying) as first:
         async with serving(Answering()) as second:
-            load = Load(puts_of(1), [first, second], clients=4, tolerant=True)
+            load = Load(puts_of(1), [first, second], clients=4, tolerant=True, rotates=rotates)
             await load.open()
             now = monotonic()
             loading = asyncio.create_task(load.run(Window(now, now + 0.6)))
@@ -252,7 +254,7 @@ async def test_clients_of_a_lost_endpoint_move() -> None:
                 assert not loading.done()
                 await asyncio.sleep(0)
         lost_at = staying.revision
-        result = await loading
+        result = await asyncio.wait_for(loading, 5)
         load.close()
     assert staying.revision > lost_at
     assert result.operations <= result.successes <= result.operations + 4
@@ -408,7 +410,9 @@ async def test_answer_that_nobody_asked_for_is_found() -> None:
 
 
 @pytest.mark.parametrize(("option", "calls"), [("", [9, 0, 0]), (",rotate=1", [3, 3, 3])])
-async def test_a_client_stays_at_its_node_unless_it_rotates(option, calls):
+async def test_a_client_stays_at_its_node_unless_it_rotates(option, calls, monkeypatch):
+    # The look for late calls would send, 50 ms late, what a client has forgotten to.
+    monkeypatch.setattr(Connection, "expire", lambda *_: None)
     apps = [Answering() for _ in calls]
     async with serving(apps[0]) as one, serving(apps[1]) as two, serving(apps[2]) as three:
         spec = Spec(
@@ -425,7 +429,7 @@ async def test_a_client_stays_at_its_node_unless_it_rotates(option, calls):
             fill_endpoints=[],
             token=1,
         )
-        await run(runner_of(spec, Values(8, seed=1)), count=9)
+        await asyncio.wait_for(run(runner_of(spec, Values(8, seed=1)), count=9), 5)
     assert [app.revision for app in apps] == calls
 
 
