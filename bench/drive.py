@@ -14,6 +14,7 @@ from pathlib import Path
 from time import monotonic
 from typing import Any, Final, NamedTuple, Protocol
 
+from . import settling
 from .procfs import Meter, Usage, resident_bytes
 from .recorder import Histogram, Timeline
 from .runner import Spec
@@ -123,6 +124,7 @@ class Drive:
         for index in range(1 if filling else 0, len(self._specs)):
             await self._expect(index, "ready", _READY_TIMEOUT_S)
         memory = resident_bytes(self._server_pids)
+        await self._settle()
         begin = monotonic() + _LEAD_S + self._warm_up
         end = begin + self._seconds
         for worker in self._workers:
@@ -144,6 +146,12 @@ class Drive:
             for task in (*tasks, watch, kill, back):
                 task.cancel()
             await asyncio.gather(*tasks, watch, kill, back, return_exceptions=True)
+
+    async def _settle(self) -> None:
+        filler = self._specs[0]
+        if filler.fill_from is not None and filler.keys - filler.fill_from >= settling.KEYS_MIN:
+            self._progress.note("waiting for the servers to settle")
+            await settling.settle(self._server_pids)
 
     async def _expect(self, index: int, event: str, timeout: float) -> dict[str, Any]:
         """The worker's next message of a kind; counts the progress on the way."""
