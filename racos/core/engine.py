@@ -96,6 +96,8 @@ class History(Protocol):
 class Engine(Protocol):
     """See `racos.core.replica.Replica` for the meaning of each."""
 
+    notes_often: bool
+
     @property
     def settings(self) -> Settings: ...
     @property

@@ -69,6 +69,7 @@ class Follower:
     """Implements `racos.core.engine.Engine`; `settings.lane` is the number of lanes."""
 
     stirred = False  # nothing follows from what others say of open slots
+    notes_often = True  # whatever it is told: it notes all that it hands out
     leases = None  # each of its linearizable reads asks a voter
 
     def __init__(self, settings: Settings, now: float, past: Recovered) -> None:

@@ -1,9 +1,9 @@
 """When the log is told which batches were applied.
 
-Nobody waits for that, and a record of it, with the step of the node's index that rests on it, is a
-tenth of the work of a put that comes alone. So one record speaks of all slots of some time. What a
-crash takes from it is asked of the others again, or agreed on again from the promises that the log
-does have.
+No client waits for that, and a record of it, with the step of the node's index that rests on it, is
+a tenth of the work of a put that comes alone. So one record speaks of all slots of some time. What
+a crash takes from it is asked of the others again, or agreed on again from the promises that the
+log does have.
 
 Under load a step takes about as long as a round, and all members wait for one that writes it. So
 they write theirs at the same time: after rounds that follow from the decided batches alone.
@@ -15,11 +15,11 @@ from math import inf
 
 from racos.core.messages import AppliedRecord
 
-NOTE_SECONDS = 0.02  # between two records
+NOTE_SECONDS = 0.02  # between two records, if something waits for them
 NOTE_BATCHES = 32  # so many do not wait for that
 NOTE_BYTES = 32 << 10  # of one lane's descriptors between two common records, at most
 _LARGE_BYTES = 2 << 10  # of a descriptor: smaller ones make steps that hold nobody up
-COMMON_SECONDS = 0.06  # in the place of NOTE_SECONDS, while a common record is ahead
+COMMON_SECONDS = 0.06  # in the place of NOTE_SECONDS if nothing does, or a common record is ahead
 
 
 class Noting:
@@ -42,12 +42,13 @@ class Noting:
             stride = self._lanes << (NOTE_BYTES // size // 2).bit_length()
             self._common = min(self._common, position + stride - position % stride)
 
-    def due(self, frontier: int, now: float) -> AppliedRecord | None:
-        """What to write down now, all slots below `frontier` being decided and handed out."""
+    def due(self, frontier: int, now: float, often: bool = True) -> AppliedRecord | None:
+        """What to write down now, all slots below `frontier` being decided and handed out. `often`:
+        there is work that can go on only after a record."""
         if frontier == self._start:
             return None
         if frontier < self._common and len(self._ones) < NOTE_BATCHES:
-            patience = COMMON_SECONDS if self._common < inf else NOTE_SECONDS
+            patience = NOTE_SECONDS if often and self._common == inf else COMMON_SECONDS
             if now - self._noted_at < patience:
                 return None
         record = AppliedRecord(self._start, frontier, tuple(self._ones))

@@ -118,6 +118,7 @@ class Replica:
         self._serves: list[tuple[int, int]] = []
         self._early: dict[int, tuple[int, Pay]] = {}
         self._noting = Noting(past.frontier, now, settings.quorum.total)
+        self.notes_often = True  # the driver says whether it needs that: see `Noting.due`
         self._handed_out = -1  # the frontier when the driver had all batches below it
         self._reservations: list[tuple[int, int]] = []  # (token, upto)
         self._beat_at = now - settings.beat_every
@@ -381,7 +382,7 @@ class Replica:
             self._keep_up(looks, holds)
         if looks or window.frontier != self._handed_out:
             self._handed_out = window.frontier
-            note = self._noting.due(window.frontier, self.now)
+            note = self._noting.due(window.frontier, self.now, self.notes_often)
             if note is not None:
                 self.outbox.record(note)
             window.handed_out()

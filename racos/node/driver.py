@@ -868,7 +868,9 @@ class Driver:
             self.silence.tick(now)
         self.guests.tick(now)
         is_busy, self._is_busy = self._is_busy, False
-        if not is_busy or now - self._looked_at >= LOOK_SECONDS or self._has_parts(now):
+        # Work on index and log does a part after each step of the index (`keeper.Background`).
+        has_parts = self.replica.notes_often = self._has_parts(now)
+        if not is_busy or has_parts or now - self._looked_at >= LOOK_SECONDS:
             self._look_around(now)
 
     def _look_around(self, now: float) -> None:

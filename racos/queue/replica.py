@@ -62,6 +62,7 @@ class Window:
 
 class QueueReplica:
     stirred = True  # see racos.core.engine: here every word may lead to something
+    notes_often = True  # whatever it is told: it notes all that it hands out
     leases = None  # it knows none
 
     def __init__(self, settings: Settings, now: float, recovered: Recovered | None = None) -> None:

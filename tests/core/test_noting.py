@@ -20,6 +20,13 @@ def test_one_record_speaks_of_all_slots_of_some_time() -> None:
     assert noting.due(18, 1.0 + NOTE_SECONDS) == AppliedRecord(15, 18, ())
 
 
+def test_records_that_nothing_waits_for_are_further_apart():
+    noting = Noting(0, 0.0)
+    noting.add(0)
+    assert noting.due(3, 2 * NOTE_SECONDS, often=False) is None
+    assert noting.due(3, COMMON_SECONDS, often=False) == AppliedRecord(0, 3, (0,))
+
+
 def test_many_batches_do_not_wait() -> None:
     noting = Noting(0, 0.0)
     for position in range(NOTE_BATCHES):

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from racos.core.noting import NOTE_SECONDS
+from racos.core.noting import COMMON_SECONDS, NOTE_SECONDS
 from racos.mvcc.command import (
     Command,
     Compact,
@@ -19,6 +19,7 @@ from racos.mvcc.command import (
 )
 from racos.mvcc.encoding import PAST, after
 from racos.mvcc.shelf import MemoryShelf
+from racos.node.log import checkpoint
 from racos.node.log.checkpoint import Flushes, read_applied
 from racos.node.peers.outbound import HOLD_SECONDS
 from racos.storage.log import LogError
@@ -151,9 +152,25 @@ def test_puts_that_come_one_after_the_other_share_a_step() -> None:
     for number in range(60):
         cluster.run(1.0, cluster.submit(0, Put(b"key", b"%d" % number)).done)
         steps.add(read_applied(cluster.shelves[0]).position)
-    assert len(steps) <= 2 + (cluster.now - began) / NOTE_SECONDS < 30
+    assert len(steps) <= 2 + (cluster.now - began) / COMMON_SECONDS < 12
     cluster.run(0.1)
     assert read_applied(cluster.shelves[0]).position == cluster.driver(0).applier.position
+
+
+def test_a_compaction_beside_a_writer_gets_a_slice_after_each_short_step(monkeypatch):
+    for name in ("COMPACT_VERSIONS", "_QUIET_COMPACT_VERSIONS"):
+        monkeypatch.setattr(checkpoint, name, 30)
+    cluster = Cluster(3, 1, 2)
+    for number in range(600):
+        cluster.submit(0, Put(b"k", b"%d" % number))
+    cluster.run(1.0)
+    store = cluster.driver(0).store
+    cluster.do(0, Compact(store.revision))
+    began = cluster.now
+    while store.dropped_revision < store.compact_revision:
+        cluster.run(1.0, cluster.submit(0, Put(b"other", b"")).done)
+        assert cluster.now - began < 600 / 30 * 2 * NOTE_SECONDS
+    assert cluster.now - began > 10 * NOTE_SECONDS
 
 
 def test_leases_and_their_keys_are_there_after_a_start() -> None:

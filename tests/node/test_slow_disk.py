@@ -151,6 +151,8 @@ def test_nothing_gathers_without_end_behind_a_sync_that_hangs(monkeypatch, bound
     assert driver.live(cluster.now) == 1 << SLOW
     assert cluster.driver(0).live(cluster.now) == 0b101
 
+    if bound == "bytes":  # whatever the sync that hangs takes away, too much is left
+        monkeypatch.setattr(stall, "QUEUE_BYTES_MAX", queued // 2)
     cluster.ports[SLOW].takes = 0.05
     cluster.run(0.03)
     assert ["disk.moves" in line for line in cluster.reports].count(True) == (bound == "seconds")

@@ -5,6 +5,7 @@ from statistics import median
 
 import pytest
 
+from racos.core.noting import COMMON_SECONDS
 from tests.sim.test_regulars import Pools
 
 pytestmark = pytest.mark.slow
@@ -25,7 +26,7 @@ def test_a_busy_member_leaves_out_no_step():
     pools = Pools()
     pools.client(0, rest=0.002)
     made = steps_of(pools)[0].values()
-    assert max(later - earlier for earlier, later in pairwise(made)) < 0.045
+    assert max(later - earlier for earlier, later in pairwise(made)) < COMMON_SECONDS + 0.025
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
