@@ -49,19 +49,22 @@ def test_the_wait_outlasts_the_time_between_flushes():
 
 
 @pytest.mark.process
-def test_the_wait_ends_when_the_servers_are_idle(brief):
+@pytest.mark.usefixtures("brief")
+def test_the_wait_ends_when_the_servers_are_idle():
     with busy_for(1.2) as pid:
         assert 1 < seconds_to_settle([pid]) < 30
 
 
 @pytest.mark.process
-def test_a_server_that_never_rests_is_measured_all_the_same(brief, monkeypatch):
+@pytest.mark.usefixtures("brief")
+def test_a_server_that_never_rests_is_measured_all_the_same(monkeypatch):
     monkeypatch.setattr(settling, "MOST_SECONDS", 0.5)
     with busy_for(30) as pid:
         assert 0.5 <= seconds_to_settle([pid]) < 20
 
 
-def test_servers_that_cannot_be_watched_get_the_least_time(brief):
+@pytest.mark.usefixtures("brief")
+def test_servers_that_cannot_be_watched_get_the_least_time():
     assert 0.1 <= seconds_to_settle([]) < 30
 
 

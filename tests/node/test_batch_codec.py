@@ -342,6 +342,23 @@ def test_what_an_api_server_writes_needs_no_objects() -> None:
     assert one_by_one(encoder.bind(prepared, 7, 2)) == one_by_one(found)
 
 
+@pytest.mark.parametrize(
+    "last",
+    [
+        txn_of(b"k", 0, b"v", -8, False),
+        txn_of(b"k", 3, bytes(200), 0, True),
+        ByUser(txn_of(b"k", 3, b"v", 0, True), NOBODY),
+        Put(b"k", b"v"),
+    ],
+    ids=["negative lease", "coded", "signed", "put"],
+)
+def test_the_owner_of_swaps_applies_what_the_others_read(last):
+    batch = [txn_of(b"a", 1, None, 0, True), txn_of(b"b", 2, b"v", 8, False), last]
+    encoder = BatchEncoder(CODEC, 100)
+    prepared = encoder.prepare(batch)
+    assert one_by_one(encoder.bind(prepared, 7, 2)) == decode(prepared.payload.descriptor, 7, 2)
+
+
 def test_a_value_of_the_inline_limit_stays_and_one_byte_more_goes() -> None:
     encoder = BatchEncoder(CODEC, 8)
     prepared = encoder.prepare([Put(b"a", b"x" * 8), Put(b"b", b"x" * 9)])

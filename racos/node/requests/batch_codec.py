@@ -75,6 +75,7 @@ class Prepared(NamedTuple):
     values: tuple[CodedValue, ...]  # the coded ones, round and lane not yet known
     plain: bool  # all are puts of a key and a value, as in most batches
     quick: bool = False  # to `unpack`: all are such puts or swaps, or some are signed
+    swaps: Swaps | None = None  # the commands, if all are swaps that need no slot
 
 
 class BatchEncoder:
@@ -91,6 +92,7 @@ class BatchEncoder:
         parts: list[bytes] = []
         values: list[CodedValue] = []
         fragments: dict[int, list[Buffer]] = {}
+        swaps: list[Swap] = []
         limit, plain, quick, signed = self.inline_limit, bool(commands), bool(commands), False
         for each in commands:
             begin = len(parts)
@@ -107,6 +109,7 @@ class BatchEncoder:
                     plain = quick = False
             elif swap := swap_of(command):
                 plain = False
+                swaps.append(swap)
                 parts += self._encode_swap(swap, values, fragments)
             else:
                 plain = quick = False
@@ -116,10 +119,14 @@ class BatchEncoder:
                 plain, signed = False, True
                 parts[begin:] = signatures.sign(parts[begin:], each.caller)
         payload = Payload(b"".join(parts), bool(values), fragments)
-        return Prepared(tuple(commands), payload, tuple(values), plain, quick or signed)
+        is_bound = 0 < len(swaps) == len(commands) and not (values or signed)
+        bound = joined(swaps) if is_bound else None
+        return Prepared(tuple(commands), payload, tuple(values), plain, quick or signed, bound)
 
     def bind(self, prepared: Prepared, round_: int, lane: int) -> Sequence[Command | Many]:
         """What every replica will apply when this slot is decided: see `unpack`."""
+        if prepared.swaps is not None:
+            return (prepared.swaps,)
         if prepared.quick and not prepared.plain:
             return unpack(prepared.payload.descriptor, round_, lane).commands
         if not prepared.values:
