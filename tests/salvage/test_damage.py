@@ -141,8 +141,10 @@ def test_what_users_wrote_is_there_and_what_they_were_refused_is_not(tmp_path):
 
 
 def test_what_was_decided_cannot_be_read(members: list[Path]) -> None:
-    damage(members[0], Kind.APPLIED, 3)
-    damage(members[1], Kind.APPLIED, 3)
+    # Two of each: members end their records at different slots, and one may tell the other's.
+    for member in members[:2]:
+        damage(member, Kind.APPLIED, 3)
+        damage(member, Kind.APPLIED, 2)
     found, _ = run(members[0], members[1])
     assert (found.gaps, found.size) == (1, None)
     assert run(members[0], members[1], accept_loss=True)[1] == set(KEYS)
