@@ -193,7 +193,7 @@ class Connection(asyncio.Protocol):
 
     def flush(self) -> None:
         """Write what is queued; done after each read anyway, by the owner after other sends."""
-        if self._out and self._transport is not None:
+        if self._out and self._transport is not None and not self.closed:
             self._transport.write(b"".join(self._out))
         self._out.clear()
 

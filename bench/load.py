@@ -346,7 +346,7 @@ class Load:
             self._active += 1
             if self._rate:
                 self._idle.append(client)
-            else:
+            elif self._connect(client):
                 client.start(now)
         for connection in self._connections:
             connection.flush()

@@ -234,6 +234,15 @@ async def test_lost_connection_fails_what_is_in_flight() -> None:
     assert exchange.failure == "host:1: connection closed by the server"
 
 
+async def test_nothing_is_written_to_a_lost_connection() -> None:
+    """uvloop's transports raise if it is."""
+    connection, wire = connected()
+    connection.connection_lost(None)
+    wire.frames()
+    sent(connection)
+    assert not wire.written
+
+
 async def test_late_calls_are_cancelled_oldest_first() -> None:
     connection, wire = connected()
     old, new = sent(connection), Recorded()

@@ -241,6 +241,16 @@ async def test_silence_is_an_error_in_time() -> None:
             await run(Load(puts_of(1), [endpoint], clients=2, timeout=0.1))
 
 
+async def test_an_endpoint_that_was_lost_before_the_load_began_is_named() -> None:
+    async with serving(Answering()) as endpoint:
+        load = Load(puts_of(1), [endpoint], clients=2, timeout=1.0)
+        await load.open()
+    await asyncio.sleep(0.1)
+    with pytest.raises(LoadError, match=f"{endpoint}: the connection is lost"):
+        await asyncio.wait_for(load.run(Window(monotonic(), monotonic() + 5)), 5)
+    load.close()
+
+
 @pytest.mark.parametrize("rotates", [False, True])
 async def test_clients_of_a_lost_endpoint_move(rotates: bool) -> None:
     staying = Answering()
