@@ -1,7 +1,7 @@
 """The wait between many puts and a measurement, for the work that they leave behind.
 
-Half a minute after the last write a Racos node flushes its index, and RocksDB may then merge all of
-it: seconds of CPU, which would count as that of whatever is measured at that moment.
+Within half a minute of the last write a Racos node flushes its index, and RocksDB may then merge
+all of it: seconds of CPU, which would count as that of whatever is measured at that moment.
 """
 
 from __future__ import annotations
