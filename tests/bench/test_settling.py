@@ -1,6 +1,7 @@
 """What many puts leave to be done is not charged to the workload that follows them."""
 
 import asyncio
+import os
 import subprocess
 import sys
 import time
@@ -9,6 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from bench import settling
+from bench.procfs import Meter, Usage
 from racos.node.log.checkpoint import Flushes
 from tests.bench.test_cli import invoke
 
@@ -61,6 +63,13 @@ def test_a_server_that_never_rests_is_measured_all_the_same(monkeypatch):
     monkeypatch.setattr(settling, "MOST_SECONDS", 0.5)
     with busy_for(30) as pid:
         assert 0.5 <= seconds_to_settle([pid]) < 20
+
+
+@pytest.mark.usefixtures("brief")
+def test_many_idle_servers_are_not_taken_for_a_busy_one(monkeypatch):
+    monkeypatch.setattr(settling, "MOST_SECONDS", 10.0)
+    monkeypatch.setattr(Meter, "used", lambda _: Usage(5 * 0.05 * settling.LOOK_SECONDS, 0))
+    assert seconds_to_settle([os.getpid()] * 5) < 10
 
 
 @pytest.mark.usefixtures("brief")

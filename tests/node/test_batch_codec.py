@@ -359,6 +359,13 @@ def test_the_owner_of_swaps_applies_what_the_others_read(last):
     assert one_by_one(encoder.bind(prepared, 7, 2)) == decode(prepared.payload.descriptor, 7, 2)
 
 
+def test_the_owner_of_swaps_does_not_copy_their_values_out_of_its_batch():
+    value = b"v" * 50
+    encoder = BatchEncoder(CODEC, 100)
+    (swaps,) = encoder.bind(encoder.prepare([txn_of(b"k", 2, value, 0, True)]), 7, 2)
+    assert swaps.values[0] is value
+
+
 def test_a_value_of_the_inline_limit_stays_and_one_byte_more_goes() -> None:
     encoder = BatchEncoder(CODEC, 8)
     prepared = encoder.prepare([Put(b"a", b"x" * 8), Put(b"b", b"x" * 9)])

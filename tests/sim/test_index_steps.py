@@ -5,7 +5,7 @@ from statistics import median
 
 import pytest
 
-from racos.core.noting import COMMON_SECONDS
+from racos.node.log.keeper import Keeper
 from tests.sim.test_regulars import Pools
 
 pytestmark = pytest.mark.slow
@@ -22,11 +22,14 @@ def steps_of(pools):
     return steps
 
 
-def test_a_busy_member_leaves_out_no_step():
+@pytest.mark.parametrize(("has_work", "seconds"), [(True, 0.045), (False, 0.085)])
+def test_a_busy_member_leaves_out_no_step(monkeypatch, has_work, seconds):
+    if has_work:
+        monkeypatch.setattr(Keeper, "active", True)
     pools = Pools()
     pools.client(0, rest=0.002)
     made = steps_of(pools)[0].values()
-    assert max(later - earlier for earlier, later in pairwise(made)) < COMMON_SECONDS + 0.025
+    assert max(later - earlier for earlier, later in pairwise(made)) < seconds
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
