@@ -303,6 +303,9 @@ class Connection(asyncio.Protocol):
                     end = after
                 else:
                     self._headers(stream, flags, data[start:end])
+            elif kind == DATA and not flags and stream in self._streams:
+                self._received += end - start
+                self._streams[stream].feed(data[start:end], ends=False, size=end - start)
             else:
                 self._handle(kind, flags, stream, data[start:end])
             position = end
@@ -353,7 +356,7 @@ class Connection(asyncio.Protocol):
         return self._serving.streams_max - open_now
 
     def _handle(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
-        """Every frame but those of a plain unary request."""
+        """Every frame but those of a plain unary request, and plain DATA of a stream."""
         if kind == WINDOW_UPDATE:
             self._grow(stream, payload)
         elif kind == PING:

@@ -18,7 +18,6 @@ from etcdshim.http2.frames import (
     END_HEADERS,
     END_STREAM,
     FLOW_CONTROL_ERROR,
-    FRAME_HEADER,
     FRAME_SIZE_DEFAULT,
     FRAME_SIZE_MAX,
     HEADERS,
@@ -33,6 +32,7 @@ from etcdshim.http2.frames import (
 )
 from etcdshim.http2.hpack import encode
 from etcdshim.rpc.counts import Traffic
+from etcdshim.rpc.wire import PREFIX_BYTES
 
 _CONTENT_TYPE: Final = (b"content-type", b"application/grpc")
 _START: Final = encode([(b":status", b"200"), _CONTENT_TYPE])
@@ -43,11 +43,14 @@ _SUCCESS_HEAD: Final = frame_header(len(_SUCCESS), HEADERS, END_HEADERS | END_ST
 # Such a frame, and before the answer its DATA frame's head.
 _pack_start: Final = struct.Struct(f">5sL{len(_START)}sHBBBL").pack
 _pack_success: Final = struct.Struct(f">5sL{len(_SUCCESS)}s").pack
+# A DATA frame's head, and that of the gRPC message which is all of it.
+_pack_message_head: Final = struct.Struct(">HB2xLxL").pack
 _PONG_HEAD: Final = frame_header(8, PING, ACK, 0)
 # How long the answer to a PING may wait for company. Clients that ask whether the server is there
 # give it seconds.
 PONG_SECONDS: Final = 0.1
 _JOIN_BYTES_MAX: Final = 64 * 1024  # larger writes are handed over in parts, without a copy
+_JOIN_PART_BYTES_MAX: Final = 2048  # unless these are as short on average: a copy costs less
 # Of long answers, no more than this is queued before the socket is asked whether it takes more: on
 # a slow network whatever comes later, such as the answer to a keep-alive, waits behind it.
 _AHEAD_BYTES_MAX: Final = 512 * 1024
@@ -214,16 +217,17 @@ class Outgoing:
                 out += (head, view[at : at + most])
             room = (room - len(part)) % most
 
-    def write(self, stream: int, body: bytes) -> bool:
-        """Send a part of a stream's body, if it can leave at once and whole; whether it did."""
-        flow, size = self._flows.get(stream) or self.flow(stream), len(body)
+    def write_message(self, stream: int, message: bytes) -> bool:
+        """Send a message of a gRPC stream, if it can leave at once and whole; whether it did."""
+        flow, length = self._flows.get(stream) or self.flow(stream), len(message)
+        size = PREFIX_BYTES + length
         if flow.parts or size > flow.window or size > self._window or size > self._frame_size:
             return False
         if self.paused or self.closed:
             return False
         self._window -= size
         flow.window -= size
-        self._out += (FRAME_HEADER.pack(size >> 8, size & 0xFF, DATA, 0, stream), body)
+        self._out += (_pack_message_head(size >> 8, size & 0xFF, stream, length), message)
         if not self._flushing:
             self._flush_soon()
         return True
@@ -373,7 +377,7 @@ class Outgoing:
         self._ahead = 0
         size = sum(map(len, out))
         self._traffic.sent += size
-        if size <= _JOIN_BYTES_MAX:
+        if size <= _JOIN_BYTES_MAX or size <= _JOIN_PART_BYTES_MAX * len(out):
             self.transport.write(b"".join(out))
         else:
             self.transport.writelines(out)

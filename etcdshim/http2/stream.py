@@ -139,11 +139,11 @@ class HttpStream:
             for event in early:
                 self._hand_on(*event)
 
-    def write(self, body: bytes) -> bool:
-        """Send a part of the answer's body, if it can leave at once and whole; whether it did."""
+    def write_message(self, message: bytes) -> bool:
+        """Send a message of gRPC, if it can leave at once and whole; whether it did."""
         if self.has_departed or self._over or not self._started:
             return False
-        return self._connection.out.write(self._number, body)
+        return self._connection.out.write_message(self._number, message)
 
     async def _run(self) -> None:
         connection = self._connection

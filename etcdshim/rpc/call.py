@@ -23,7 +23,6 @@ from etcdshim.rpc.wire import (
     Send,
     frame,
     frame_head,
-    pack_prefix,
 )
 
 # A message is handed to the server in parts of this many bytes, so that a slow but moving reader is
@@ -126,7 +125,7 @@ class Direct(Protocol):
 
     def divert(self, sink: Sink | None) -> None: ...
 
-    def write(self, body: bytes) -> bool: ...
+    def write_message(self, message: bytes) -> bool: ...
 
 
 class Stream(Call):
@@ -150,6 +149,7 @@ class Stream(Call):
         direct: Direct | None = None,
     ) -> None:
         super().__init__(path, headers, deadline, loop)
+        self.end = None  # is read for each message: quicker here than from the class
         self._request = request
         self._reader = reader
         self._send = send
@@ -165,7 +165,7 @@ class Stream(Call):
         self._room: asyncio.Future[None] | None = None  # pump() waiting for receive()
         self._at_once = 0  # requests given to `on_request` since others had their turn
         self.received = self.sent = 0  # messages
-        self.begun = 0  # parts handed to the server
+        self.begun = 0  # parts handed to the server, but for those of `send_now`
         self.done = 0  # parts it took, <= begun
         self.stalled = False  # whether the overseer stopped it
         self.seen = 0  # done when the overseer last looked
@@ -205,11 +205,9 @@ class Stream(Call):
         """Send one response, serialized, if nothing has to wait for that; whether it was sent."""
         if self._direct is None or self.end is not None or self.begun != self.done:
             return False  # not past what is being sent
-        if not self._direct.write(pack_prefix(len(message)) + message):
+        if not self._direct.write_message(message):
             return False
         self.sent += 1
-        self.begun += 1
-        self.done += 1
         return True
 
     def listen(self, receive: Receive, tasks: asyncio.TaskGroup) -> None:
@@ -267,7 +265,7 @@ class Stream(Call):
         if self._ended:
             return True  # only the departure is of interest now
         try:
-            payload = self._reader.whole(body)
+            whole = payload = self._reader.whole(body)
             if payload is None:
                 self._reader.feed(body)
                 payload = self._reader.next_message()
@@ -276,7 +274,7 @@ class Stream(Call):
                 if len(self._requests) >= _REQUESTS_AHEAD_MAX or self._at_once >= _AT_ONCE_MAX:
                     self._start_pump()
                     return False
-                payload = None if self._reader.empty else self._reader.next_message()
+                payload = self._reader.next_message() if whole is None else None
             if ends:
                 self._half_close()
         except GrpcError as error:

@@ -22,7 +22,6 @@ from etcdshim.rpc.wire import (
     OK,
     FrameReader,
     GrpcError,
-    frame,
     parse_timeout,
     status_fields,
 )
@@ -150,7 +149,7 @@ class _Prelude(Call):
     def _answer(self, message: bytes | None) -> None:
         if self._is_over:
             return
-        if message is None or not self._stream.write(frame(message)):
+        if message is None or not self._stream.write_message(message):
             self.hand_over()
             return
         self._is_answered = True

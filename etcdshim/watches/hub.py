@@ -128,10 +128,10 @@ class Watcher:
 
 def span_of(request: pb.WatchCreateRequest) -> Span:
     """The keys of a create request: an empty key is the least one, a zero byte as end is no end."""
-    key = request.key or b"\0"
-    if not request.range_end:
+    key, end = request.key or b"\0", request.range_end
+    if not end:
         return key, None
-    return key, b"" if request.range_end == b"\0" else request.range_end
+    return key, b"" if end == b"\0" else end
 
 
 class Hub:
@@ -317,22 +317,23 @@ class Hub:
     def _dispatch_one(self, revision: int, event: Event) -> None:
         """Nearly all revisions have just that: there is nothing to gather, nor to split."""
         shared = SharedEvent(event)
-        made: dict[tuple[bytes, bool], Answer | bytes] = {}  # as in `_hand_out`
+        # As in `_hand_out`; by id, without the previous value and with it.
+        made: tuple[dict[int, Answer | bytes], ...] = ({}, {})
         for watcher in self._index.matching(event.kv.key):
             if revision < watcher.position or (watcher.is_filtered and not watcher.wants(event)):
                 continue
-            if not watcher.session.has_room():
+            session, alike = watcher.session, made[watcher.prev_kv]
+            if not session.has_room():
                 self._leave_behind(watcher, revision)
                 continue
-            alike = watcher.id_field, watcher.prev_kv
-            answer = made.get(alike)
+            answer = alike.get(watcher.id)
             if answer is None:
                 header = self.header_at(revision)
                 field = shared.try_encode(watcher.prev_kv, self._backend.cached)
-                answer = made[alike] = (
+                answer = alike[watcher.id] = (
                     header + watcher.id_field + field if field else watcher.answer(header, [shared])
                 )
-            watcher.session.put_answer(watcher, answer)
+            session.put_answer(watcher, answer)
             self._work += 1
 
     def _gather(self, *, joins: bool) -> Steps[_Gathered]:

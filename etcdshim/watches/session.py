@@ -124,7 +124,8 @@ class WatchSession:
         """Queue events for one of this stream's watchers."""
         watcher.quiet = False
         if isinstance(answer, bytes):
-            self._put(answer, len(answer))
+            if self._outbox or self._end is not None or not self._stream.send_now(answer):
+                self._queue(answer, len(answer))
             return
         if self._outbox and self._loading_early is None:
             self._loading_early = asyncio.create_task(self._load_early())
@@ -133,7 +134,7 @@ class WatchSession:
         elif self._pipeline.has_room:
             self._fresh = [answer]
             self._begin(partial(self._load_fresh, self._fresh), answer.size)
-        self._put(answer, answer.size)
+        self._queue(answer, answer.size)
 
     def fall_behind(self, watcher: Watcher) -> None:
         """A watcher the hub had no room for; it is out of the hub's index, its position is set."""
@@ -204,7 +205,8 @@ class WatchSession:
         return None
 
     def _create(self, request: pb.WatchCreateRequest, denied: str | None) -> None:
-        refused = self._why_not(request, denied)
+        watcher = Watcher(self, request.watch_id, request, self._limits)
+        refused = self._why_not(watcher, denied)
         if refused is not None:
             self._answer(
                 pb.WatchResponse(
@@ -212,10 +214,11 @@ class WatchSession:
                 )
             )
             return
-        watcher = Watcher(self, self._choose_id(request.watch_id), request, self._limits)
+        if not watcher.id:
+            self._give_id(watcher)
         self._watchers[watcher.id] = watcher
         revision = self._backend.revision
-        self._put(self._headers.encoded(revision) + watcher.id_field + _CREATED, 0)
+        self._tell(self._headers.encoded(revision) + watcher.id_field + _CREATED)
         if not watcher.start_asked:
             watcher.position = revision + 1
         if watcher.position > self._hub.dispatched:
@@ -225,39 +228,37 @@ class WatchSession:
         if watcher.progress_notify and self._progress_timer is None:
             self._arm_progress_timer()
 
-    def _why_not(self, request: pb.WatchCreateRequest, denied: str | None) -> str | None:
+    def _why_not(self, watcher: Watcher, denied: str | None) -> str | None:
         """The reason to refuse a watcher."""
-        if request.start_revision < 0:
+        if watcher.start_asked < 0:
             _, text = Refusal.COMPACTED.value
             return str(text)
         if denied is not None:
             return denied
-        if request.range_end not in (b"", b"\0") and (request.key or b"\0") >= request.range_end:
+        key, end = watcher.span
+        if end and key >= end:
             return WATCH_EMPTY_RANGE
-        if request.watch_id != 0 and self._is_taken(request.watch_id):
+        if watcher.id and (watcher.id in self._watchers or watcher.id in self._ended):
             return WATCH_DUPLICATE_ID
         return None
 
-    def _is_taken(self, id_: int) -> bool:
-        return id_ in self._watchers or id_ in self._ended
-
-    def _choose_id(self, asked: int) -> int:
-        if asked:
-            return asked
-        while self._is_taken(self._next_id):
-            self._next_id += 1
-        chosen = self._next_id
-        self._next_id += 1
-        return chosen
+    def _give_id(self, watcher: Watcher) -> None:
+        id_ = self._next_id
+        while id_ in self._watchers or id_ in self._ended:
+            id_ += 1
+        watcher.id, watcher.id_field, self._next_id = id_, watch_id_field(id_), id_ + 1
 
     def _cancel(self, watch_id: int) -> None:
         if watch_id in self._watchers:
-            self._remove(self._watchers[watch_id])
+            watcher = self._watchers[watch_id]
+            self._remove(watcher)
+            id_field = watcher.id_field
         elif watch_id in self._ended:
             self._ended.remove(watch_id)
+            id_field = watch_id_field(watch_id)
         else:
             return
-        self._put(self._headers.now() + watch_id_field(watch_id) + _CANCELED, 0)
+        self._tell(self._headers.now() + id_field + _CANCELED)
 
     def _remove(self, watcher: Watcher) -> None:
         del self._watchers[watcher.id]
@@ -268,7 +269,7 @@ class WatchSession:
 
     def _answer(self, response: pb.WatchResponse, revision: int | None = None) -> None:
         header = self._hub.header_at(self._backend.revision if revision is None else revision)
-        self._put(header + response.SerializeToString(), 0)
+        self._tell(header + response.SerializeToString())
 
     # ------------------------------------------------------------ progress
 
@@ -300,10 +301,12 @@ class WatchSession:
 
     # ------------------------------------------------------------ answers
 
-    def _put(self, entry: _Entry, size: int) -> None:
-        is_next = not self._outbox and self._end is None
-        if is_next and isinstance(entry, bytes) and self._stream.send_now(entry):
-            return
+    def _tell(self, notice: bytes) -> None:
+        """An answer without events."""
+        if self._outbox or self._end is not None or not self._stream.send_now(notice):
+            self._queue(notice, 0)
+
+    def _queue(self, entry: _Entry, size: int) -> None:
         self._outbox.append((entry, size))
         self._outbox_bytes += size
         if not self.has_room():
@@ -349,7 +352,7 @@ class WatchSession:
 
     def _begin(self, work: Work[list[bytes]], size: int) -> None:
         self._pipeline.begin(work, size)
-        self._put(None, 0)  # the pipeline bounds its bytes
+        self._queue(None, 0)  # the pipeline bounds its bytes
 
     async def _load_fresh(self, fresh: list[Answer]) -> list[bytes]:
         """Their values do not wait for those under way. The answers follow in the outbox."""
