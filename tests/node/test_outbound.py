@@ -19,7 +19,9 @@ from racos.core.messages import (
     Vote,
 )
 from racos.core.outbox import ALL
+from racos.core.stuck import Stuck
 from racos.mvcc.command import Put, Range
+from racos.node.node import TIMER_SECONDS
 from racos.node.peers import wire
 from racos.node.peers.outbound import HOLD_SECONDS, Outbound
 from tests.node.batches import say
@@ -155,6 +157,20 @@ def test_a_batch_that_comes_alone_costs_two_frames_per_other_replica(nodes: int)
         frames.update(sender for sender, *_ in cluster.flight)
     assert done.done()
     assert frames == {0: nodes - 1, **dict.fromkeys(range(1, nodes), 1)}
+
+
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_nobody_asks_for_promises_that_are_only_held_back(nodes, monkeypatch) -> None:
+    """Each question has batches sent again, and makes the next one, which may be needed, later."""
+    cluster = Cluster(nodes, (nodes - 1) // 2, 2)
+    cluster.do(0, Put(b"warm", b""))
+    asked = []
+    monkeypatch.setattr(Stuck, "ask_at_once", lambda _stuck, _whom, now: asked.append(now))
+    for lane in range(nodes):
+        cluster.now += TIMER_SECONDS  # as long ago as the last tick of a real node may be
+        cluster.do(lane, Put(b"k", b"%d" % lane))
+        assert {cluster.value(other, b"k") for other in range(nodes)} == {b"%d" % lane}
+    assert not asked
 
 
 def test_who_reads_large_values_is_sent_them_whole_until_its_connection_breaks(
