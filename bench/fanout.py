@@ -155,6 +155,7 @@ class Fanout:
         self._unsent = 0
         self._alike = (0, 0.0, 0)  # stamp, time and number of events not recorded yet
         self._ended: asyncio.Future[None] | None = None
+        self._failure: str | None = None  # the first one before the run
         self._stopping = False
 
     async def open(self) -> None:
@@ -166,6 +167,8 @@ class Fanout:
 
     async def run(self, window: Window) -> LoadResult:
         """Put until the window ends, then wait for the last events; raises LoadError."""
+        if self._failure is not None:
+            raise LoadError(self._failure)
         loop = asyncio.get_running_loop()
         self._ended = loop.create_future()
         self._window = window
@@ -250,7 +253,9 @@ class Fanout:
 
     def fail(self, reason: str) -> None:
         """End the run with an error."""
-        if not self._stopping and self._ended is not None and not self._ended.done():
+        if self._ended is None:
+            self._failure = self._failure or reason
+        elif not self._stopping and not self._ended.done():
             self._ended.set_exception(LoadError(reason))
         self._stopping = True
 

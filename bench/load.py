@@ -226,6 +226,7 @@ class Load:
         self._turn = first  # of the connections, where clients rotate
         self._clients_streaming: list[StreamClient] = []
         self._unsent = 0
+        self._failure: str | None = None  # the first one before the run
 
     async def open(self) -> None:
         """Connect to every endpoint; raises LoadError."""
@@ -244,6 +245,8 @@ class Load:
 
         Raises LoadError on the first error that is not tolerated.
         """
+        if self._failure is not None:
+            raise LoadError(self._failure)
         loop = asyncio.get_running_loop()
         self._ended = loop.create_future()
         self._window = window
@@ -329,7 +332,9 @@ class Load:
     def fail(self, reason: str) -> None:
         """End the run with an error."""
         self._stopping = True
-        if self._ended is not None and not self._ended.done():
+        if self._ended is None:
+            self._failure = self._failure or reason
+        elif not self._ended.done():
             self._ended.set_exception(LoadError(reason))
 
     # Helpers.

@@ -108,6 +108,14 @@ async def test_watch_that_is_refused_or_not_confirmed_is_named() -> None:
         await open_watches([(connection, Watcher(fanout), create(b"a", b"b"))], 0, 0.01)
 
 
+async def test_a_watch_that_ended_before_the_load_began_is_named() -> None:
+    fanout = Fanout(VALUES, [], watchers=2)
+    confirmed(fanout).ended("host:1: connection closed", 2.0)
+    confirmed(fanout).ended("a later one", 2.0)
+    with pytest.raises(LoadError, match="host:1: connection closed"):
+        await asyncio.wait_for(fanout.run(Window(monotonic(), monotonic() + 5)), 5)
+
+
 def test_request_of_a_watch() -> None:
     body = message(create(b"a", b"b", prev_kv=True))
     asked = rpc_pb2.WatchRequest.FromString(body).create_request

@@ -251,6 +251,16 @@ async def test_an_endpoint_that_was_lost_before_the_load_began_is_named() -> Non
     load.close()
 
 
+async def test_what_watches_report_before_the_load_began_is_not_lost() -> None:
+    async with serving(Answering()) as endpoint:
+        load = Load(puts_of(1), [endpoint], clients=2, timeout=1.0)
+        await load.open()
+        load.fail("a watch was canceled")
+        with pytest.raises(LoadError, match="a watch was canceled"):
+            await asyncio.wait_for(load.run(Window(monotonic(), monotonic() + 1)), 5)
+        load.close()
+
+
 @pytest.mark.parametrize("rotates", [False, True])
 async def test_clients_of_a_lost_endpoint_move(rotates: bool) -> None:
     staying = Answering()
