@@ -16,6 +16,7 @@ from etcdshim.http2.frames import (
 )
 from etcdshim.http2.frames import FRAME_SIZE_DEFAULT as MOST
 from etcdshim.http2.outgoing import Outgoing
+from etcdshim.rpc.wire import frame as framed
 from tests.micro.count import CallCount
 
 
@@ -65,6 +66,28 @@ async def test_windows_are_kept_to_the_byte(connection, stream, size, ended) -> 
     for number in (1, 3):
         out.answer_in_parts(number, [bytes(70_000)])
     assert sent(out) == (bytes(size), ended)
+
+
+@pytest.mark.parametrize(("connection", "stream"), [(70_000, 1 << 20), (1 << 20, 70_000)])
+async def test_the_prefix_of_a_message_counts_for_frames_and_windows(connection, stream) -> None:
+    out, source = outgoing(connection, stream), random.Random(1)
+    assert not out.write_message(1, bytes(MOST - 4))
+    messages = [b"", *[source.randbytes(MOST - 5) for _ in range(4)]]
+    assert all(out.write_message(1, message) for message in messages)
+    left = 70_000 - 4 * MOST - 5
+    assert not out.write_message(1, bytes(left - 4))
+    assert out.write_message(1, bytes(left - 5))
+    assert sent(out) == (b"".join(map(framed, [*messages, bytes(left - 5)])), 0)
+
+
+@pytest.mark.parametrize(("count", "size", "is_copied"), [(1000, 300, True), (20, 15_000, False)])
+async def test_short_messages_are_joined_however_many_they_are(count, size, is_copied) -> None:
+    out, lists = outgoing(1 << 20, 1 << 20), []
+    out.transport.writelines = lambda parts: lists.append(Wire.writelines(out.transport, parts))
+    for number in range(count):
+        out.write_message(2 * number + 1, bytes(size))
+    assert sent(out) == (framed(bytes(size)) * count, 0)
+    assert is_copied == (not lists)
 
 
 @pytest.mark.parametrize("frame_size", [MOST, (1 << 24) - 1])
