@@ -104,7 +104,7 @@ def read_key(options: Mapping[str, str], parse_seconds: Callable[[str], float]) 
     if method.startswith(_HASH):
         if private is None:
             raise BadTokenOption("priv-key is missing: it names the file with the secret")
-        return Key(method, private, private, ttl)
+        return Key(method, _bound(private, method), _bound(private, method), ttl)
     if private is not None:
         derived = private.public_key()
         if public is not None and public != derived:
@@ -112,7 +112,13 @@ def read_key(options: Mapping[str, str], parse_seconds: Callable[[str], float]) 
         public = derived
     if public is None:
         raise BadTokenOption("pub-key and priv-key are missing: give one of them, or both")
-    return Key(method, private, public, ttl)
+    return Key(method, _bound(private, method), _bound(public, method), ttl)
+
+
+def _bound(key: Any, method: str) -> Any:
+    """From 2.16 on PyJWT wants its own kind of key, which earlier versions do not have."""
+    kind = getattr(jwt, "Key", None)
+    return key if key is None or kind is None else kind.load(key, method)
 
 
 def _load(method: str, name: str, options: Mapping[str, str]) -> Any:

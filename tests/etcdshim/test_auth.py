@@ -609,13 +609,15 @@ def pem(private: Any, folder: Path) -> tuple[Path, Path]:
 
 
 async def test_web_tokens_are_of_one_revision(tmp_path: Path) -> None:
-    private, public = pem(rsa.generate_private_key(65537, 2048), tmp_path)
+    key = rsa.generate_private_key(65537, 2048)
+    private, public = pem(key, tmp_path)
     backend = MemoryBackend()
     text = f"jwt,sign-method=RS256,priv-key={private},pub-key={public},ttl=10m"
     server = Guarded(tokens_of(text, 300, parse_seconds)(backend), backend)
     await server.set_up()
     token = await server.log_in("ann")
-    claims = jwt.decode(token, public.read_bytes(), algorithms=["RS256"])
+    web_key = jwt.PyJWK.from_json(jwt.get_algorithm_by_name("RS256").to_jwk(key.public_key()))
+    claims = jwt.decode(token, web_key, algorithms=["RS256"])
     assert claims["username"] == "ann"
     assert claims["revision"] == backend.gate.accounts.revision
     await server.ask("KV/Range", pb.RangeRequest(key=b"a1"), token=token)
@@ -646,6 +648,16 @@ async def test_the_public_key_may_be_in_a_certificate(tmp_path: Path) -> None:
     cert.write_bytes(cert.read_bytes()[:200])
     with pytest.raises(BadTokenOption, match="no key for ES256"):
         tokens_of(f"{method},pub-key={cert}", 300, parse_seconds)
+
+
+async def test_web_tokens_with_a_secret_are_taken_only_by_who_has_it(tmp_path: Path) -> None:
+    backend, members = MemoryBackend(), []
+    for secret in (b"a" * 32, b"a" * 32, b"b" * 32):
+        (tmp_path / "secret").write_bytes(secret)
+        text = f"jwt,sign-method=HS256,priv-key={tmp_path / 'secret'}"
+        members.append(tokens_of(text, 300, parse_seconds)(backend))
+    token, ann = await members[0].make("ann"), Caller("ann", backend.gate.accounts.revision)
+    assert [member.caller(token) for member in members] == [ann, ann, None]
 
 
 async def test_web_tokens_end(tmp_path: Path) -> None:
