@@ -56,6 +56,14 @@ async def test_explicit_ids_are_kept_and_automatic_ones_step_over_them(server: S
         assert (await client.create(key=b"a")).watch_id == 2
 
 
+async def test_an_automatic_id_is_given_once_and_not_to_a_watcher_that_is_refused(server) -> None:
+    async with server.watch() as client:
+        client.cancel((await client.create(key=b"a")).watch_id)
+        assert (await client.next()).canceled
+        assert (await client.create(key=b"b", range_end=b"a")).canceled
+        assert (await client.create(key=b"a")).watch_id == 1
+
+
 async def test_duplicate_id_is_refused_and_the_stream_goes_on(server: Server) -> None:
     async with server.watch() as client:
         await client.create(key=b"a", watch_id=7)

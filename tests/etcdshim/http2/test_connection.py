@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable
 import pytest
 from google.protobuf.wrappers_pb2 import BytesValue
 
-from etcdshim.http2 import frames, outgoing
+from etcdshim.http2 import connection, frames, outgoing
 from etcdshim.http2.frames import (
     CONTINUATION,
     DATA,
@@ -97,6 +97,18 @@ async def test_head_in_parts_with_padding_and_priority(peer: RawPeer) -> None:
     peer.send(frame(DATA, 0, 1, message(HELLO)[3:]))
     peer.send(frame(DATA, END_STREAM, 1))
     assert (await peer.answer(1))[0] == message(HELLO)
+
+
+async def test_messages_of_a_stream_may_be_padded_and_give_their_window_back(peer, monkeypatch):
+    monkeypatch.setattr(connection, "_WINDOW_REFILL", 2 * len(message(HELLO)) + 2)
+    await peer.until(frames.WINDOW_UPDATE, 0)  # of the start
+    block, padded = peer.encoder.encode(peer.head(ECHO + "Stream")), b"\x02%b\0\0" % message(HELLO)
+    peer.send(frame(HEADERS, END_HEADERS, 1, block))
+    peer.send(frame(DATA, PADDED, 1, padded))
+    assert (await peer.until(DATA, 1)).payload == message(HELLO)
+    peer.send(frame(DATA, 0, 1, message(HELLO)))
+    given = await peer.until(frames.WINDOW_UPDATE, 0)
+    assert int.from_bytes(given.payload) == len(padded) + len(message(HELLO))
 
 
 async def test_request_trailers_end_a_request(peer: RawPeer) -> None:
