@@ -33,11 +33,11 @@ class Lapses:
         "_brief",
         "_faults",
         "_missed_at",
-        "_open_since",
         "_peers",
         "_silent_from",
         "_ticked_at",
         "_turn",
+        "open_since",
     )
 
     def __init__(self, settings: Settings, peers: Peers) -> None:
@@ -46,7 +46,7 @@ class Lapses:
         self._silent_from = [-inf] * peers.total  # in its last lapse
         self._missed_at = [-inf] * peers.total  # the last tick amid such a silence, of any cause
         self._ticked_at = -inf
-        self._open_since = inf  # rounds have been open at each tick since
+        self.open_since = inf  # rounds have been open at each tick since
         self._turn = 0.0  # the longest time between two such ticks, fading
         self._brief = max(BRIEF_SHARE * peers.suspect_after, BRIEF_BEATS_MIN * settings.beat_every)
 
@@ -55,12 +55,12 @@ class Lapses:
         round is. Otherwise ticks and beats may be far apart."""
         last, self._ticked_at = self._ticked_at, now
         self._turn *= 0.5 ** ((now - last) / TURN_HALF_LIFE_SECONDS)
-        if last >= self._open_since and now - last > self._turn:
+        if last >= self.open_since and now - last > self._turn:
             self._turn = min(now - last, self._peers.suspect_after)
         if not is_open:
-            self._open_since = inf
-        elif now < self._open_since:
-            self._open_since = now
+            self.open_since = inf
+        elif now < self.open_since:
+            self.open_since = now
         return (stood >= self._brief or self._peers.unsteady != 0) and self._look(now)
 
     def _look(self, now: float) -> bool:
@@ -87,7 +87,7 @@ class Lapses:
             silence = now - peers.heard_at(peer)
             if peer != peers.me and silence >= brief:
                 limit = max(brief, SUSPICION_TRIPS * peers.trips.way(peer))
-                overdue |= (min(now - self._open_since, silence) >= limit) << peer
+                overdue |= (min(now - self.open_since, silence) >= limit) << peer
                 long |= (silence >= LAPSE_TIMES * limit) << peer
         return overdue, long
 

@@ -8,8 +8,6 @@ and nobody asks again before an answer can be here, or while a long message is a
 
 from __future__ import annotations
 
-from math import inf
-
 from racos.core.agreement import Agreement
 from racos.core.lapses import Lapses
 from racos.core.messages import Ask
@@ -37,7 +35,6 @@ class Stuck:
         "_first_asked_at",
         "_lapses",
         "_nulls",
-        "_open_since",
         "_outbox",
         "_pause",
         "_peers",
@@ -65,7 +62,6 @@ class Stuck:
         self._lapses = Lapses(settings, peers)
         self._at = -1  # the frontier that was looked at
         self._since = self._asked_at = now
-        self._open_since = inf  # rounds have been open at each tick since
         self._asked_for = -1  # the frontier then
         self._first_asked_at: float | None = None  # since something new came
         self._pause = settings.ask_every  # between two questions
@@ -83,9 +79,7 @@ class Stuck:
         frontier's lane is to answer for it."""
         window, settings = self._window, self._settings
         frontier = window.frontier
-        is_open = window.round <= highest_round
-        self._open_since = min(self._open_since, now) if is_open else inf
-        if frontier != self._at or not is_open:
+        if frontier != self._at or window.round > highest_round:
             self._at = frontier
             self._since = now
             self._pause = max(_RELAX * self._pause, settings.ask_every)
@@ -98,7 +92,7 @@ class Stuck:
         longer = self._pause / settings.ask_every
         ask_after = self._peers.trips.at_least(settings.ask_after * longer, ASK_TRIPS)
         # The round may have begun just before the tick that first saw it: promises are still held.
-        is_due = min(waited, now - self._open_since) >= ask_after
+        is_due = min(waited, now - self._lapses.open_since) >= ask_after
         if is_due and self.ask(self._whom(now, waited), now):
             slot = window.slots.get(frontier)
             if slot is not None:
