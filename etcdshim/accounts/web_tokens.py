@@ -104,7 +104,8 @@ def read_key(options: Mapping[str, str], parse_seconds: Callable[[str], float]) 
     if method.startswith(_HASH):
         if private is None:
             raise BadTokenOption("priv-key is missing: it names the file with the secret")
-        return Key(method, _bound(private, method), _bound(private, method), ttl)
+        secret = _bound(private, method)
+        return Key(method, secret, secret, ttl)
     if private is not None:
         derived = private.public_key()
         if public is not None and public != derived:

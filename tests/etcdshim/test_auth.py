@@ -660,6 +660,15 @@ async def test_web_tokens_with_a_secret_are_taken_only_by_who_has_it(tmp_path: P
     assert [member.caller(token) for member in members] == [ann, ann, None]
 
 
+@pytest.mark.filterwarnings("ignore:Passing a key that is not")
+async def test_web_tokens_need_no_kind_of_key_that_older_pyjwt_lacks(tmp_path, monkeypatch) -> None:
+    monkeypatch.delattr(jwt, "Key", raising=False)
+    private, _ = pem(ed25519.Ed25519PrivateKey.generate(), tmp_path)
+    backend = MemoryBackend()
+    tokens = tokens_of(f"jwt,sign-method=EdDSA,priv-key={private}", 300, parse_seconds)(backend)
+    assert tokens.caller(await tokens.make("ann")) == Caller("ann", backend.gate.accounts.revision)
+
+
 async def test_web_tokens_end(tmp_path: Path) -> None:
     private, _ = pem(ed25519.Ed25519PrivateKey.generate(), tmp_path)
     backend = MemoryBackend()

@@ -10,6 +10,7 @@ import pytest
 
 from etcdshim import memory_backend
 from etcdshim.api.services import Services
+from etcdshim.errors import Refusal
 from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.monitoring.metrics import WatcherCollector
@@ -495,6 +496,21 @@ async def test_server_stop_ends_streams_and_refuses_new_ones(server: Server) -> 
     assert (error.code, error.message) == (14, "etcdserver: server stopped")
     async with server.watch() as late:
         assert (await late.error()).message == "etcdserver: server stopped"
+
+
+@pytest.mark.parametrize("news", ["an event", "a notice"])
+async def test_a_stream_that_is_ended_is_told_nothing_more(server: Server, news: str) -> None:
+    """Its member may have gone back to an earlier state."""
+    async with server.watch() as client:
+        await client.create(key=b"a")
+        (session,) = server.services._watch._hub._sessions
+        if news == "a notice":
+            client.cancel(0)  # is served in the next turn
+        session.end(Refusal.NO_LEADER.error())
+        if news == "an event":
+            server.backend.propose(Put(b"a", b""))
+        assert (await client.error()).message == "etcdserver: no leader"
+        assert await client.settle() == []
 
 
 async def test_cancelled_stream_leaves_no_watcher(server: Server) -> None:
