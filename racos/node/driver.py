@@ -928,10 +928,11 @@ class Driver:
     def _compare_times(self, said: wire.Hello, live: int, now: float) -> None:
         """Tell the others how slow this member is, and know who is not to be waited for."""
         writes = Writes(self.batcher.pacing.proposed_commands, self.applier.commands)
-        own = self._stragglers.own(said, live, writes, now)
+        hellos = self.hellos | {self.me: said}
+        own = hellos[self.me] = self._stragglers.own(hellos, live, writes, now)
         if own != said:
             self._greet(own)
-        self._stragglers.judge(self.hellos | {self.me: own}, live, self.replica.peers)
+        self._stragglers.judge(hellos, live, self.replica.peers)
         self._stragglers.report_unsteady(self.replica.peers.unsteady)
         # Rounds leap with each batch of a far one: who is told late would be a window behind.
         self._outbound.holds = not self.replica.peers.far

@@ -253,6 +253,7 @@ class Node:
             round_trips=self.mesh.round_trips,
             pause_seconds=self._late.pauses.usual,
             long_sync_seconds=self.flusher.long_syncs.usual,
+            held_share=self._held_share,
             contention=Contention().share,
         )
         founding = Quorum(config.n, config.f, config.k)
@@ -660,6 +661,9 @@ class Node:
         delay = max(TIMER_SECONDS, REST_SHARE * self.config.suspect_after * rests)
         self._timer = self._loop.call_later(delay, self._on_timer)
         self._late.expect(self._loop.time() + delay, self._work())
+
+    def _held_share(self, now: float) -> float:
+        return self._late.pauses.share(now) + self.flusher.long_syncs.share(now)
 
     def _work(self) -> Work:
         return Work(thread_time(), self.flusher.seconds_in_place, self.flusher.large_commits)

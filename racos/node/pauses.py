@@ -5,7 +5,7 @@ readers, or a disk on which some syncs take far longer than the rest. All times 
 from __future__ import annotations
 
 from collections import deque
-from math import inf
+from math import exp, inf
 from statistics import median
 from typing import Final, NamedTuple
 
@@ -13,21 +13,32 @@ PAUSE_SECONDS_MIN: Final = 0.015  # the others can wait out what is shorter
 LATELY_SECONDS: Final = 2.0
 _BEGIN: Final = 6  # pauses lately; fewer are over before anybody could act on them
 _KEPT: Final = 32
+_DELAY_SECONDS_MIN: Final = 0.004  # what is less counts for no share: any timer is a little late
 
 
 class Pauses:
     """Those of one cause. Another thread may `note` them."""
 
-    __slots__ = ("_last", "_recur")
+    __slots__ = ("_held", "_last", "_recur")
 
     def __init__(self) -> None:
         self._last: deque[tuple[float, float]] = deque(maxlen=_KEPT)  # end and length
         self._recur = False
+        self._held = -inf, 0.0  # a time, and the share then
 
     def note(self, now: float, seconds: float, explained: float) -> None:
         """Something took so long, of which a part is no pause."""
-        if seconds - explained >= PAUSE_SECONDS_MIN:
-            self._last.append((now, seconds))
+        held = seconds - explained
+        if held >= _DELAY_SECONDS_MIN:
+            self._held = now, self.share(now) + held / (LATELY_SECONDS / 2)
+            if held >= PAUSE_SECONDS_MIN:
+                self._last.append((now, seconds))
+
+    def share(self, now: float) -> float:
+        """Of the time lately, for which it was held up. Shorter delays count, too: members that
+        fare alike differ far less in this than in the number of their pauses."""
+        at, share = self._held
+        return share * exp((at - now) / (LATELY_SECONDS / 2))
 
     def usual(self, now: float) -> float:
         """How long they are; 0 unless they come again and again."""

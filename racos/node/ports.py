@@ -55,7 +55,8 @@ class World(NamedTuple):
     # As of now, if they come again and again: pauses of the process, and syncs far above the least.
     pause_seconds: Callable[[float], float] = lambda _now: 0.0
     long_sync_seconds: Callable[[float], float] = lambda _now: 0.0
-    # Likewise: for which share of its time it has lately waited for a processor.
+    # For which share of its time it was lately held up by either, and has waited for a processor.
+    held_share: Callable[[float], float] = lambda _now: 0.0
     contention: Callable[[float], float] = lambda _now: 0.0
 
 

@@ -22,6 +22,10 @@ from racos.node.ports import World
 QUICK_MICROS: Final = 3000  # what takes less counts as nothing
 MEASURE_SECONDS: Final = 1.0  # between two looks at the connections
 _CHANGE: Final = 1.5  # times as long, or as short, as it was said to be: then it is said again
+# Its pauses count from when it is held up for so many times as long as the others, and until then.
+_HELD_TIMES_BEGIN: Final = 2.5
+_HELD_TIMES_END: Final = 1.5
+_HELD_SHARE_MIN: Final = 0.015  # less is not worth a word: who tells of pauses has far more
 _VOTE_TIMES: Final = 2  # a vote takes a sync and a round trip once more,
 _VOTE_MICROS: Final = 4000  # and its work, and that for the wider batches
 # Rounds that pass among near members, at most: a far one passes over those of a round trip at once.
@@ -66,8 +70,9 @@ class Stragglers:
         self._is_the_disk = False  # that its pauses come from
         self._unsteady = 0  # `Peers.unsteady`, as the log has it
 
-    def own(self, hello: Hello, live: int, writes: Writes, now: float) -> Hello:
-        """With this member's times as they are now."""
+    def own(self, hellos: Mapping[int, Hello], live: int, writes: Writes, now: float) -> Hello:
+        """This member's, with its times as they are now."""
+        hello = hellos[self._settings.lane]
         if now - self._measured_at >= MEASURE_SECONDS:
             before = self._writes or writes
             if applied := writes.applied - before.applied:
@@ -78,11 +83,28 @@ class Stragglers:
         if len(trips) >= answers:
             trip = max(1, to_say(trips[answers - 1], hello.trip_micros))
         sync = to_say(self._world.sync_seconds(), hello.sync_micros)
-        # Its own writes wait for its pauses anyway, and votes would cost it more of its CPU.
+        pause, held = self._pauses(hellos, live, now)
+        return hello._replace(
+            sync_micros=sync, trip_micros=trip, pause_micros=pause, held_micros=held
+        )
+
+    def _pauses(self, hellos: Mapping[int, Hello], live: int, now: float) -> tuple[int, int]:
+        """What to say of their length, and of their share of a second."""
+        me, answers = self._settings.lane, self._settings.quorum.answers
         stood, synced = self._world.pause_seconds(now), self._world.long_sync_seconds(now)
-        pause = to_say(0.0 if self._has_most_writes else max(stood, synced), hello.pause_micros)
         self._is_the_disk = synced > stood
-        return hello._replace(sync_micros=sync, trip_micros=trip, pause_micros=pause)
+        if self._has_most_writes:  # these wait for it anyway, and votes would take more of its CPU
+            return 0, 0
+        said, pause, share = hellos[me], max(stood, synced), self._world.held_share(now)
+        if pause:
+            # On a busy machine all are held up, and who has had more long pauses is chance.
+            lanes = live & ~(1 << me)
+            others = sorted([h.held_micros for lane, h in hellos.items() if lanes >> lane & 1])
+            times = _HELD_TIMES_END if said.pause_micros else _HELD_TIMES_BEGIN
+            if len(others) >= answers and share * 1e6 < times * others[answers - 1]:
+                pause = 0.0
+        held = to_say(share, said.held_micros) if share >= _HELD_SHARE_MIN else 0
+        return to_say(pause, said.pause_micros), held
 
     def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:
         """Tell `peers` who they are; `hellos` has this member's, too."""

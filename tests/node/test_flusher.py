@@ -174,6 +174,7 @@ async def test_a_node_tells_of_its_long_syncs(tmp_path):
         while node.driver._hello.pause_micros != 500_000:
             node.flusher.long_syncs.note(asyncio.get_running_loop().time(), 0.5, 0.0)
             await asyncio.sleep(0.02)
+        assert node.driver._hello.held_micros > 500_000
 
 
 async def test_a_node_that_is_mostly_read_from_has_other_work(tmp_path: Path) -> None:

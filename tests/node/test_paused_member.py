@@ -17,6 +17,9 @@ class Throttled(Stretched):
     def pause_seconds(self, lane):
         return PAUSE * (lane in self.throttled)
 
+    def held_share(self, lane):
+        return PAUSE / PERIOD * (lane in self.throttled)
+
     def step(self):
         self.paused = set(self.throttled) if self.now % PERIOD < PAUSE else set()
         return super().step()
@@ -91,6 +94,50 @@ def test_where_a_quorum_has_pauses_all_are_waited_for():
     assert cluster.reports == []
 
 
+class Crowded(Throttled):
+    """All are held up, as on one busy machine; one has had enough long pauses to tell of them."""
+
+    def __init__(self, *shares):
+        self.shares = list(shares)
+        super().__init__(len(shares))
+
+    def held_share(self, lane):
+        return self.shares[lane]
+
+    def pause_seconds(self, lane):
+        return super().pause_seconds(lane) * (self.now > 0.5)
+
+    def is_passed_by(self):
+        self.run(1.0)
+        (far,) = {self.driver(lane).replica.peers.far for lane in self.alive()}
+        return far == 1 << PAUSED
+
+
+@pytest.mark.parametrize(
+    "shares", [(0.1, 0.12, 0.1), (0.1, 0.2, 0.1), (0.0, 0.2, 0.1), (0.1, 0.2, 0.0, 0.1, 0.1)]
+)
+def test_it_is_waited_for_if_those_who_would_go_on_fare_little_better(shares):
+    cluster = Crowded(*shares)
+    assert not cluster.is_passed_by()
+    assert cluster.reports == []
+
+
+def test_on_a_busy_machine_it_is_not_waited_for_while_it_fares_much_worse():
+    cluster = Crowded(0.1, 0.3, 0.1)
+    assert cluster.is_passed_by()
+    cluster.shares[PAUSED] = 0.2
+    assert cluster.is_passed_by(), "that would not have been enough to begin"
+    cluster.shares[PAUSED] = 0.12
+    assert not cluster.is_passed_by()
+
+
+def test_what_a_member_said_that_is_gone_does_not_count():
+    cluster = Crowded(0.0, 0.2, 0.0, 0.0, 0.2)
+    assert cluster.is_passed_by()
+    cluster.crash(0)
+    assert not cluster.is_passed_by()
+
+
 def test_it_counts_when_another_one_dies():
     cluster = Throttled()
     cluster.load(0.3, (0, 2), 1000)
@@ -119,6 +166,20 @@ def test_pauses_count_once_they_come_often_and_until_there_was_none_for_a_while(
     found = noted([(0.04, work)] * 8 + [(0, Work())] * 45)
     assert found[:6] == [0] * 5 + [0.04]
     assert (found[40], found[-1]) == (0.04, 0)
+
+
+@pytest.mark.parametrize(
+    ("late", "work", "share"),
+    [(0.05, Work(), 0.5), (0.005, Work(), 0.09), (0.002, Work(), 0), (0.05, Work(syncs=0.05), 0)],
+)
+def test_the_share_of_its_time_for_which_it_is_held_up(late, work, share):
+    timer, now, done = LateTimer(), 0.0, Work()
+    for _ in range(100):
+        timer.expect(now + 0.05, done)
+        now, done = now + 0.05 + late, Work(*map(sum, zip(done, work, strict=True)))
+        timer.came(now, done)
+    assert timer.pauses.share(now) == pytest.approx(share, rel=0.1)
+    assert timer.pauses.share(now + 3) <= share / 10
 
 
 @pytest.mark.parametrize(

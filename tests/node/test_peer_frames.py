@@ -67,6 +67,7 @@ PLAIN: list[NodeMessage] = [
         sync_micros=1,
         trip_micros=2,
         pause_micros=2**32 - 1,
+        held_micros=3,
         vetoes=False,
         parcels=False,
     ),

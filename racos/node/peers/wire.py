@@ -86,6 +86,7 @@ class Hello(NamedTuple):
     lacks_room: bool = False
     parcels: bool = True  # ParcelRequest
     reads_from: int = 0  # see racos.node.log.long_reads
+    held_micros: int = 0  # see racos.node.stragglers
 
 
 class Behind(NamedTuple):
@@ -320,6 +321,7 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.pause_micros, frame.hello.runs = hello.pause_micros, hello.runs
     frame.hello.repacks, frame.hello.lacks_room = hello.repacks, hello.lacks_room
     frame.hello.parcels, frame.hello.reads_from = hello.parcels, hello.reads_from
+    frame.hello.held_micros = hello.held_micros
     frame.hello.SetInParent()
 
 
@@ -606,8 +608,8 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
     later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room, hello.parcels
-    reads = hello.reads_from
-    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later, reads)]
+    last = hello.reads_from, hello.held_micros
+    return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later, *last)]
 
 
 def _relayed(relayed: pb.Relayed, blobs: _Blobs, _total: int) -> list[Relayed]:
