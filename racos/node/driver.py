@@ -77,10 +77,13 @@ from racos.storage.log import GroupCommit
 
 TICK_SECONDS = 0.005
 TICK_SECONDS_MAX = 0.02  # between two ticks, however busy it is
-LOOK_SECONDS = 0.1  # between two looks at what has no hurry, while it is busy
+LOOK_SECONDS = 0.1  # between two looks at what has no hurry, while inputs are no further apart
 _RARE = 4  # the first of those fields of Effects that are empty but for reads and rare events
 LAZY_FLUSH_SECONDS = 0.05  # for records that promise nothing
 SWEEP_SECONDS = 0.1
+# After a frame. With the time to the next beat that is over before the node rests,
+BEATS_WAIT_SECONDS = 0.05
+BEATS_WAIT_SHARE = 1 / 5  # and well within the silence that makes it suspect
 GREET_SECONDS = 1.0  # until a greeting is repeated: well within the grace of dead batches
 LOG_QUEUE_BYTES_MAX = 64 << 20  # above it nothing new is proposed until the disk has caught up
 HEALING_QUEUE_BYTES_MAX = 16 << 20  # above it no fragment is healed
@@ -100,6 +103,7 @@ class Driver:
     _has_more_to_propose = False  # this turn has left it to the next one
     _greeted_at = -inf
     _is_busy = False  # something came since the last tick
+    _busy_at = -inf  # the last tick of which that was true
     is_removed = False  # this member has left the cluster: it says nothing any more
     _members: Members | None = None  # as last looked at; None during a start
 
@@ -867,11 +871,21 @@ class Driver:
         if self.silence is not None:
             self.silence.tick(now)
         self.guests.tick(now)
-        is_busy, self._is_busy = self._is_busy, False
+        self._outbound.beats_wait = self._beats_wait(now)
+        if self._is_busy:
+            self._busy_at, self._is_busy = now, False
         # Work on index and log does a part after each step of the index (`keeper.Background`).
         has_parts = self.replica.notes_often = self._has_parts(now)
-        if not is_busy or has_parts or now - self._looked_at >= LOOK_SECONDS:
+        if has_parts or now - min(self._looked_at, self._busy_at) >= LOOK_SECONDS:
             self._look_around(now)
+
+    def _beats_wait(self, now: float) -> float:
+        """Not while anybody may be telling the silent from the others (`racos.core.lapses`)."""
+        replica, peers = self.replica, self.replica.peers
+        is_open = replica.window.round <= replica.highest_round
+        if is_open or peers.unsteady or peers.absent(now):
+            return 0.0
+        return min(BEATS_WAIT_SECONDS, BEATS_WAIT_SHARE * peers.suspect_after)
 
     def _look_around(self, now: float) -> None:
         """All that time brings, and nobody waits for. Its code and data are many, and not in the

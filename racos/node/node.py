@@ -115,6 +115,7 @@ QUIET_TICKS = 5  # in a row without an input: then a node rests that has nothing
 STARTS_MAX = 3  # after which damage is too much to be put right by itself
 COMPACT_SECONDS = 10.0  # between two compactions of the index on a disk that is short
 MEASURE_SECONDS = 0.1  # between two looks at the sizes of all files of the index
+NAMES_SECONDS = 0.08  # between two looks at the members' names and client URLs
 TELL_NAME_SECONDS = 5.0  # between two attempts
 LEAVE_SECONDS = 0.5  # for the answer to whoever has removed this member
 VERSION_BYTES = 64  # what a version takes besides its key and value, roughly
@@ -157,7 +158,7 @@ class Node:
         self._room_bytes = 0.0  # as `has_room` has found it; only a turn or time changes that
         self._lock = DirectoryLock(config.data_dir)
         self._data = DataDir(config, identity, disk)
-        self._tell_name_at = 0.0
+        self._names_at = self._tell_name_at = 0.0
         self._compact_at = 0.0  # the index, if the disk is short then
         self._index_bytes, self._measure_at = 0, 0.0
         try:
@@ -647,8 +648,10 @@ class Node:
         except OSError as error:  # writes to open files may still succeed, and be lost
             self._fail(error)
         self._alarm_keeper.tick(now)
-        self._tell_name(now)
-        self._keep_client_urls()
+        if now >= self._names_at:
+            self._names_at = now + NAMES_SECONDS
+            self._tell_name(now)
+            self._keep_client_urls()
         self._witness.tick(now, self.mesh.send_to_member)
         if self._data.inspection is not None:
             self._data.inspection.tick(now, self.driver.catalog.reading)

@@ -104,6 +104,8 @@ class Stragglers:
             if len(others) >= answers and share * 1e6 < times * others[answers - 1]:
                 pause = 0.0
         held = to_say(share, said.held_micros) if share >= _HELD_SHARE_MIN else 0
+        if now != self._measured_at:  # each word of its fading would wake the others
+            held = max(held, said.held_micros)
         return to_say(pause, said.pause_micros), held
 
     def judge(self, hellos: Mapping[int, Hello], live: int, peers: Peers) -> None:

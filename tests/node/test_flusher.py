@@ -177,6 +177,16 @@ async def test_a_node_tells_of_its_long_syncs(tmp_path):
         assert node.driver._hello.held_micros > 500_000
 
 
+async def test_a_node_tells_for_how_long_its_process_stood_still(tmp_path):
+    spec = lay_out(1, system="racos", client_port=0)
+    config = parse(spec.node_flags(spec.nodes[0], tmp_path), {})
+    async with asyncio.timeout(10), Node(config, identify(config), pytest.fail) as node:
+        while node.driver._hello.held_micros < 300_000:
+            time.sleep(0.2)  # noqa: ASYNC251 (that is the point)
+            await asyncio.sleep(0.03)
+        assert node.driver._hello.held_micros < 1_500_000
+
+
 async def test_a_node_that_is_mostly_read_from_has_other_work(tmp_path: Path) -> None:
     spec = lay_out(1, system="racos", client_port=0)
     config = parse(spec.node_flags(spec.nodes[0], tmp_path), {})

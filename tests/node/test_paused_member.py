@@ -131,6 +131,19 @@ def test_on_a_busy_machine_it_is_not_waited_for_while_it_fares_much_worse():
     assert not cluster.is_passed_by()
 
 
+def test_a_share_is_told_at_once_when_it_grows_and_once_a_second_when_it_fades():
+    cluster = Crowded(0.1, 0.1, 0.1)
+    cluster.shares[0], said = 0.9, []
+    for _ in range(14):
+        cluster.run(0.11)
+        said.append(cluster.driver(2).hellos[0].held_micros)
+        cluster.shares[0] *= 0.6
+    assert said[0] == 900_000
+    assert 2 <= len(set(said)) <= 3
+    cluster.run(1.1)
+    assert cluster.driver(2).hellos[0].held_micros == 0
+
+
 def test_what_a_member_said_that_is_gone_does_not_count():
     cluster = Crowded(0.0, 0.2, 0.0, 0.0, 0.2)
     assert cluster.is_passed_by()

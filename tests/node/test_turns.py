@@ -81,6 +81,22 @@ def test_hurried_turns_put_off_what_time_brings_but_not_for_long() -> None:
     assert driver.values.now == cluster.now
 
 
+def test_what_has_no_hurry_is_looked_at_seldom_until_inputs_have_ceased(monkeypatch) -> None:
+    cluster = Cluster(1, 0, 1)
+    driver, looks = cluster.driver(0), []
+    monkeypatch.setattr(type(driver.planner), "tick", lambda _planner, now: looks.append(now))
+
+    def looks_in_a_second(ticks_between_inputs):
+        looks.clear()
+        for tick in range(48):
+            cluster.now += 0.021
+            driver.turn(hurried=tick % ticks_between_inputs == 0)
+        return len(looks)
+
+    assert 9 <= looks_in_a_second(3) <= 11
+    assert looks_in_a_second(100) > 40
+
+
 def be_busy(cluster: Cluster, until: float) -> None:
     """Inputs come every millisecond, and no turn is without hurry."""
     driver, port = cluster.driver(0), cluster.ports[0]

@@ -4,7 +4,8 @@ Whoever has a batch under way, or a linearizable read, waits for the promises of
 the slots up to there, and is told at once; so is everyone whose clients watch. To everyone else the
 same promises are news without consequence: they go with the next frame, or after a moment. So a
 batch that comes alone costs a frame to each replica and one back, and not one between any two.
-Safety does not depend on it: a frame may always take longer.
+Likewise a beat waits for the next frame while all is calm, if the last one has just shown that this
+member lives. Safety does not depend on it: a frame may always take longer.
 """
 
 from __future__ import annotations
@@ -13,8 +14,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from math import inf
 
-from racos.core.messages import Buffer, Message, Pay, ProbeReply, Skip, State
+from racos.core.messages import Beat, Buffer, Message, Pay, ProbeReply, Skip, State
 from racos.core.outbox import ALL
+from racos.core.quorum import bits
 from racos.core.reads import NO_READ
 from racos.node.peers import shorthand, wire
 from racos.node.peers.fragment_messages import AboutFragments
@@ -31,6 +33,7 @@ _PATIENT = frozenset((State, Skip))  # of what is said in shorthand, these can w
 class Outbound:
     __slots__ = (
         "_awaits",
+        "_beats",
         "_bundles",
         "_data",
         "_gathering",
@@ -41,7 +44,9 @@ class Outbound:
         "_listening",
         "_reading",
         "_reading_short",
+        "_sent_at",
         "_told",
+        "beats_wait",
         "due",
         "holds",
     )
@@ -53,6 +58,8 @@ class Outbound:
         self._awaits = [-1] * total  # by lane: the position up to which it waits for promises
         self._told = [0] * total  # by lane: below it, everything was said to it that was decided
         self._held: dict[int, bytes] = {}  # by lane: what goes with its next frame
+        self._beats: dict[int, bytes] = {}  # likewise, or the next beat takes its place
+        self._sent_at = [-inf] * total  # by lane: the last frame that was more than a beat
         # Inside of `bundling`, by lane: what is not sent yet, and the bytes of fragments in it.
         self._bundles: dict[int, tuple[list[AboutFragments], int]] | None = None
         self._data = data
@@ -62,6 +69,7 @@ class Outbound:
         self._reading_short = 0  # likewise of those that read shorthand
         self._is_short = False  # frames are written so, as all who are connected do
         self.due = inf  # when to call `hurry`
+        self.beats_wait = 0.0  # for so many seconds after a frame
         self.holds = True  # whether anything is held back at all
 
     def awaits(self, lane: int, position: int) -> None:
@@ -144,16 +152,16 @@ class Outbound:
         if self._is_short != (not connected & ~self._reading_short):
             self.hurry()  # shorthand comes first in a frame
             self._is_short = not self._is_short
-        shared = rest = b""
-        patient = False
-        if common:
-            shared, rest, _ = self._encode(common)
-            patient = (
-                not rest and _PATIENT.issuperset(map(type, common))
-                if self._is_short
-                else all(map(_can_wait, common))
-            )
-        awaits, told = self._awaits, self._told
+        shared, rest, _ = self._encode(common) if common else (b"", b"", [])
+        if shared and len(sends) == 1 and type(common[0]) is Beat:
+            self._send_beat(shared, connected, frontier, now)
+            return
+        patient = (
+            not rest and _PATIENT.issuperset(map(type, common))
+            if self._is_short
+            else all(map(_can_wait, common))
+        )
+        awaits, told, beats = self._awaits, self._told, self._beats
         for peer in self._lanes:
             more = own.get(peer, ())
             if not connected >> peer & 1 or not (common or more):
@@ -166,8 +174,20 @@ class Outbound:
                 continue
             short, long, blobs = self._encode(more) if more else (b"", b"", [])
             header = b"".join((self._held.pop(peer, b""), shared, short, rest, long))
-            self._link.send(peer, header, blobs)
-            told[peer] = frontier
+            self._link.send(peer, beats.pop(peer, b"") + header if beats else header, blobs)
+            told[peer], self._sent_at[peer] = frontier, now
+        if not self._held:
+            self.due = inf
+
+    def _send_beat(self, beat: bytes, connected: int, frontier: int, now: float) -> None:
+        """In shorthand. Of two in a row only one waits, so that they come about as evenly."""
+        for peer in bits(connected):
+            has_waited, held = self._beats.pop(peer, None), self._held.pop(peer, b"")
+            if not (has_waited or held) and now - self._sent_at[peer] < self.beats_wait:
+                self._beats[peer] = beat
+            else:
+                self._link.send(peer, held + beat, ())
+                self._told[peer] = frontier
         if not self._held:
             self.due = inf
 
@@ -192,6 +212,7 @@ class Outbound:
     def forget(self, peer: int) -> None:
         """Its connection broke: it is told everything again when there is a new one."""
         self._held.pop(peer, None)
+        self._beats.pop(peer, None)
         self._awaits[peer] = -1
         self._told[peer] = 0
         self.listens(peer, False)
