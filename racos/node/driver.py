@@ -81,9 +81,9 @@ LOOK_SECONDS = 0.1  # between two looks at what has no hurry, while inputs are n
 _RARE = 4  # the first of those fields of Effects that are empty but for reads and rare events
 LAZY_FLUSH_SECONDS = 0.05  # for records that promise nothing
 SWEEP_SECONDS = 0.1
-# After a frame. With the time to the next beat that is over before the node rests,
-BEATS_WAIT_SECONDS = 0.05
-BEATS_WAIT_SHARE = 1 / 5  # and well within the silence that makes it suspect
+# For so long after a frame, beats wait while all is calm: the next one comes before the node rests,
+CALM_SECONDS = 0.05
+CALM_SHARE = 1 / 5  # and well within the silence that makes it suspect
 GREET_SECONDS = 1.0  # until a greeting is repeated: well within the grace of dead batches
 LOG_QUEUE_BYTES_MAX = 64 << 20  # above it nothing new is proposed until the disk has caught up
 HEALING_QUEUE_BYTES_MAX = 16 << 20  # above it no fragment is healed
@@ -287,7 +287,7 @@ class Driver:
         if self.leases.wanted:
             self.leases.turn()
         if now >= self._outbound.due:
-            self._outbound.hurry()
+            self._outbound.hurry(now)
         self._has_more_to_propose = False
         self._work(now)
         synced = self._lazy_since is not None and self._flush(now)
@@ -871,7 +871,7 @@ class Driver:
         if self.silence is not None:
             self.silence.tick(now)
         self.guests.tick(now)
-        self._outbound.beats_wait = self._beats_wait(now)
+        self._mind_beats(now)
         if self._is_busy:
             self._busy_at, self._is_busy = now, False
         # Work on index and log does a part after each step of the index (`keeper.Background`).
@@ -879,13 +879,15 @@ class Driver:
         if has_parts or now - min(self._looked_at, self._busy_at) >= LOOK_SECONDS:
             self._look_around(now)
 
-    def _beats_wait(self, now: float) -> float:
-        """Not while anybody may be telling the silent from the others (`racos.core.lapses`)."""
+    def _mind_beats(self, now: float) -> None:
+        """While anybody may be telling the silent from the others (`racos.core.lapses`), a beat
+        that waits makes no silence longer than that between two beats."""
         replica, peers = self.replica, self.replica.peers
-        is_open = replica.window.round <= replica.highest_round
-        if is_open or peers.unsteady or peers.absent(now):
-            return 0.0
-        return min(BEATS_WAIT_SECONDS, BEATS_WAIT_SHARE * peers.suspect_after)
+        if replica.window.round <= replica.highest_round or peers.unsteady or peers.absent(now):
+            self._outbound.beats_wait = replica.settings.beat_every / 2
+            self._outbound.hurry_beats(now)
+        else:
+            self._outbound.beats_wait = min(CALM_SECONDS, CALM_SHARE * peers.suspect_after)
 
     def _look_around(self, now: float) -> None:
         """All that time brings, and nobody waits for. Its code and data are many, and not in the

@@ -13,7 +13,8 @@ from tests.node.cluster import Cluster
 from tests.node.test_outbound import Frames
 
 VOTE, SKIP = Vote(0, 4, 4, 0, 1), Skip(0, 5, 5)
-FIRST, SECOND, THIRD = Beat(4, 15), Beat(5, 18), Beat(6, 21)
+FIRST, SECOND = Beat(4, 15), Beat(5, 18)
+BREAK, HURRY, TICK = "break", "hurry", "tick"
 
 
 def told(*said, short=True):
@@ -23,7 +24,11 @@ def told(*said, short=True):
     post.reads_short(1, short)
     post.beats_wait = 0.05
     for at, message in [(0.0, VOTE), *said]:
-        if message is None:
+        if message == HURRY:
+            post.hurry(at)
+        elif message == TICK:
+            post.hurry_beats(at)
+        elif message == BREAK:
             post.forget(1)
             post.reads_short(1, short)
         else:
@@ -42,8 +47,12 @@ def told(*said, short=True):
         pytest.param([(0.005, FIRST), (0.045, SECOND)], [[SECOND]], id="or the next beat"),
         pytest.param([(0.06, FIRST), (0.1, SECOND)], [[FIRST], [SECOND]], id="not after a while"),
         pytest.param([(0.06, VOTE), (0.1, FIRST)], [[VOTE]], id="after any frame"),
-        pytest.param([(0.01, SKIP), (0.02, FIRST)], [[SKIP, FIRST]], id="not where promises do"),
-        pytest.param([(0.01, FIRST), (0.02, None), (0.03, VOTE)], [[VOTE]], id="connection broke"),
+        pytest.param([(0.04, SKIP), (0.06, FIRST)], [[SKIP, FIRST]], id="takes promises along"),
+        pytest.param([(0.01, SKIP), (0.02, FIRST), (0.04, HURRY)], [[FIRST, SKIP]], id="or they"),
+        pytest.param([(0.01, SKIP), (0.04, HURRY), (0.08, FIRST)], [[SKIP]], id="after promises"),
+        pytest.param([(0.02, FIRST), (0.04, TICK)], [], id="past a tick"),
+        pytest.param([(0.02, FIRST), (0.06, TICK), (0.08, TICK)], [[FIRST]], id="not past all"),
+        pytest.param([(0.01, FIRST), (0.02, BREAK), (0.03, VOTE)], [[VOTE]], id="connection broke"),
     ],
 )
 def test_a_beat(said, frames):
@@ -52,7 +61,7 @@ def test_a_beat(said, frames):
 
 def test_promises_that_went_with_a_beat_need_no_timer():
     assert told((0.01, SKIP))[1].due == 0.01 + HOLD_SECONDS
-    assert told((0.01, SKIP), (0.02, FIRST))[1].due == float("inf")
+    assert told((0.04, SKIP), (0.06, FIRST))[1].due == float("inf")
 
 
 def test_what_is_said_with_a_beat_does_not_wait_for_it():
@@ -86,6 +95,9 @@ class Heard(Cluster):
             self.heard.append((self.now, list(wire.decode(entry[2], entry[3], 3))))
         super().post(entry)
 
+    def longest_silence(self):
+        return longest_gap([at for at, _ in self.heard])
+
     def beats(self, between, meanwhile=lambda: None):
         """Of 20 puts so far apart: how many beats came alone, and the times of all."""
         self.heard.clear()
@@ -116,18 +128,19 @@ def test_no_silence_is_much_longer_than_that_of_a_member_at_rest(between):
     assert not any(cluster.driver(lane).replica.peers.unsteady for lane in range(3))
 
 
-def test_beats_do_not_wait_while_a_member_is_gone():
-    cluster = Heard()
-    cluster.crash(2)
-    assert longest_gap(cluster.beats(0.07)[1]) <= 0.05
-
-
 @pytest.mark.parametrize(("suspect_after", "seconds"), [(0.1, 0.02), (0.25, 0.05), (2.0, 0.05)])
 def test_for_how_long_after_a_frame(suspect_after, seconds):
     cluster = Heard()
     cluster.driver(0).replica.peers.suspect_after = suspect_after
     cluster.run(0.02)
     assert cluster.driver(0)._outbound.beats_wait == pytest.approx(seconds)
+
+
+def test_no_silence_is_longer_than_between_two_beats_while_a_member_is_gone():
+    cluster = Heard()
+    cluster.crash(2)
+    cluster.beats(0.11)
+    assert cluster.longest_silence() <= 0.05
 
 
 def test_nor_while_one_is_unsteady():
@@ -138,7 +151,8 @@ def test_nor_while_one_is_unsteady():
         cluster.driver(0).replica._stuck._lapses._missed_at[2] = cluster.now
 
     keep_it_so()
-    assert longest_gap(cluster.beats(0.07, keep_it_so)[1]) <= 0.05
+    cluster.beats(0.11, keep_it_so)
+    assert cluster.longest_silence() <= 0.05
 
 
 def test_nor_while_a_round_is_open():
@@ -150,6 +164,15 @@ def test_nor_while_a_round_is_open():
         done = cluster.submit(0, Put(b"k", b"v"))
         cluster.run(0.1)
         assert not done.done()
-        assert longest_gap([at for at, said in cluster.heard if Beat in map(type, said)]) <= 0.05
+        assert cluster.longest_silence() <= 0.05
         cluster.resume(2)
         cluster.run(1.015)
+
+
+def test_beats_go_with_other_frames_then_too():
+    cluster = Heard()
+    cluster.crash(2)
+    cluster.run(0.5)
+    alone, times = cluster.beats(0.015)
+    assert not alone
+    assert len(times) >= 6

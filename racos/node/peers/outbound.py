@@ -4,8 +4,8 @@ Whoever has a batch under way, or a linearizable read, waits for the promises of
 the slots up to there, and is told at once; so is everyone whose clients watch. To everyone else the
 same promises are news without consequence: they go with the next frame, or after a moment. So a
 batch that comes alone costs a frame to each replica and one back, and not one between any two.
-Likewise a beat waits for the next frame while all is calm, if the last one has just shown that this
-member lives. Safety does not depend on it: a frame may always take longer.
+Likewise a beat waits for the next frame, if the last one has just shown that this member
+lives. Safety does not depend on it: a frame may always take longer.
 """
 
 from __future__ import annotations
@@ -182,14 +182,19 @@ class Outbound:
     def _send_beat(self, beat: bytes, connected: int, frontier: int, now: float) -> None:
         """In shorthand. Of two in a row only one waits, so that they come about as evenly."""
         for peer in bits(connected):
-            has_waited, held = self._beats.pop(peer, None), self._held.pop(peer, b"")
-            if not (has_waited or held) and now - self._sent_at[peer] < self.beats_wait:
+            has_waited = self._beats.pop(peer, None)
+            if not has_waited and now - self._sent_at[peer] < self.beats_wait:
                 self._beats[peer] = beat
             else:
-                self._link.send(peer, held + beat, ())
+                self._link.send(peer, self._held.pop(peer, b"") + beat, ())
                 self._told[peer] = frontier
         if not self._held:
             self.due = inf
+
+    def hurry_beats(self, now: float) -> None:
+        """Send those that would not wait if they came now."""
+        for peer in [peer for peer in self._beats if now - self._sent_at[peer] >= self.beats_wait]:
+            self._link.send(peer, self._beats.pop(peer), ())
 
     def _encode(self, messages: Sequence[Message | WholePay]) -> tuple[bytes, bytes, list[Buffer]]:
         """What all can read: shorthand, the rest of the header, and blobs."""
@@ -202,11 +207,12 @@ class Outbound:
         rest, more = wire.encode(others)
         return short, rest, blobs + more
 
-    def hurry(self) -> None:
-        """Send what was held."""
+    def hurry(self, now: float = -inf) -> None:
+        """Send what was held. Beats wait after that if the time is given."""
         self.due = inf
         for peer, header in self._held.items():
-            self._link.send(peer, header, ())
+            self._link.send(peer, self._beats.pop(peer, b"") + header, ())
+            self._sent_at[peer] = now
         self._held.clear()
 
     def forget(self, peer: int) -> None:
