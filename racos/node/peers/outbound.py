@@ -161,7 +161,7 @@ class Outbound:
             if self._is_short
             else all(map(_can_wait, common))
         )
-        awaits, told, beats = self._awaits, self._told, self._beats
+        awaits, told = self._awaits, self._told
         for peer in self._lanes:
             more = own.get(peer, ())
             if not connected >> peer & 1 or not (common or more):
@@ -173,8 +173,8 @@ class Outbound:
                 self._held[peer] = self._held.get(peer, b"") + shared + rest
                 continue
             short, long, blobs = self._encode(more) if more else (b"", b"", [])
-            header = b"".join((self._held.pop(peer, b""), shared, short, rest, long))
-            self._link.send(peer, beats.pop(peer, b"") + header if beats else header, blobs)
+            beat, held = self._beats.pop(peer, b""), self._held.pop(peer, b"")
+            self._link.send(peer, b"".join((beat, held, shared, short, rest, long)), blobs)
             told[peer], self._sent_at[peer] = frontier, now
         if not self._held:
             self.due = inf
