@@ -2,8 +2,6 @@
 
 from functools import partial
 from itertools import cycle
-from random import Random
-from statistics import mean
 
 import pytest
 
@@ -23,17 +21,17 @@ def contend(monkeypatch, share):
     monkeypatch.setattr(machine, "World", partial(World, contention=lambda _now: share))
 
 
-def puts_in_a_round(nodes, workers, rest, seed=1):
+def puts_in_a_round(nodes, workers, rest):
     """A round takes about 3 ms. Work takes no time here, so there are no more puts for it."""
     load, lanes = Load(nodes, delay=0.0003, sync=0.001, turn=0.0005), cycle(range(nodes))
-    driver, source = load.world.machines[0].driver, Random(seed)
+    driver = load.world.machines[0].driver
 
     def put():
         load.put(next(lanes), b"key", 10).add_done_callback(done)
 
     def done(reply):
         reply.result()
-        load.events.after(rest * source.random(), put)
+        load.events.after(rest * load._source.random(), put)
 
     for _ in range(workers):
         put()
@@ -47,10 +45,7 @@ def puts_in_a_round(nodes, workers, rest, seed=1):
 def test_they_are_gathered_into_one_round_only_there(monkeypatch, nodes, workers, rest):
     assert puts_in_a_round(nodes, workers, rest) < 0.85 * workers
     contend(monkeypatch, 0.3)
-    # In up to two runs of five the pool falls apart for a while, until the next try.
-    runs = [puts_in_a_round(nodes, workers, rest, seed) for seed in range(5)]
-    assert max(runs) > 0.95 * workers
-    assert mean(runs) > 0.9 * workers
+    assert puts_in_a_round(nodes, workers, rest) > 0.95 * workers
 
 
 @pytest.mark.parametrize("faults", ["power+pause", "loss+reorder+duplicate", "partition+kill"])

@@ -106,6 +106,7 @@ def test_all_checks_hold_if_everybody_is_taken_for_a_regular(monkeypatch, faults
     for name, value in (("_STEADY", 0), ("_DELAY_MAX", inf)):
         monkeypatch.setattr(regulars, name, value)
     for seed in range(1, 4):
+        answers.clear()
         held(run_one(changed(Options(seed), f"seconds=2,think=0.002,clients=9,faults={faults}")))
         if min(answers.count(True), answers.count(False)) > 5:
             return
