@@ -18,6 +18,7 @@ from racos.mvcc.shelf import Shelf
 from racos.node.log.catalog import GRACE_SECONDS, Catalog, Unreadable
 from racos.node.log.checkpoint import read_applied
 from racos.node.log.history import CHUNK_BATCHES_MAX, CHUNK_BYTES_MAX, Past
+from racos.node.log.prefetch import Prefetch
 from racos.node.requests.batcher import Limits
 from racos.node.requests.pacing import ALONE
 from racos.storage.log import Log, Place
@@ -87,7 +88,8 @@ class QueueCatalog(Catalog):
             return super().descriptor(position)
         return self.reading.descriptor(position, known[0])
 
-    def chunk(self, start: int, frontier: int) -> Chunk:
+    def chunk(self, start: int, frontier: int, prefetch: Prefetch | None = None) -> Chunk:
+        del prefetch  # this engine is for comparison: it waits for the disk
         batches: list[tuple[int, Payload]] = []
         names: list[int] = []
         size = 0

@@ -23,6 +23,7 @@ READ_MS = 25
 PUTS = 480  # 60 MiB a node: six seconds of reads, more than starting and measuring take
 SIZE = 256 << 10
 SECONDS = 1.2
+MISSED = 120  # batches
 
 
 async def fill(cluster: LocalCluster) -> None:
@@ -78,3 +79,27 @@ async def test_one_slow_read_holds_up_nobody() -> None:
         print(f"{kind}: {len(took)} puts, median {median[kind]:.1f} ms, worst {worst:.1f} ms")
     assert median["slow-in-place"] > READ_MS, "the disks were not slow"
     assert_time(median["slow"], READ_MS, "median of a put, ms")
+
+
+async def test_nobody_waits_while_a_member_is_told_what_it_has_missed() -> None:
+    """Each batch is one read: three seconds for all of them."""
+    slow = dict.fromkeys(("n1", "n2"), Fault("slow", READ_MS))
+    with FaultyCluster(3, slow, flags=["--scrub-rate=0"]) as cluster:
+        await kill(cluster, ["n3"])
+        async with Client("n1", cluster.endpoint("n1"), []) as client:
+
+            async def put() -> float:
+                begun = time.monotonic()
+                operation = await client.put("k", b"x", PATIENCE)
+                assert operation.outcome is Outcome.OK, operation.error
+                return 1000 * (time.monotonic() - begun)
+
+            for _ in range(MISSED):
+                await put()
+            took, back = [], asyncio.create_task(restart(cluster, ["n3"]))
+            while not back.done():
+                took.append(await put())
+                await asyncio.sleep(0.1)
+            await back
+    print(f"{len(took)} puts, worst {max(took):.1f} ms")
+    assert_time(max(took), MISSED * READ_MS / 3, "longest put, ms")

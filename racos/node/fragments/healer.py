@@ -38,6 +38,7 @@ from racos.node.fragments.placement import FETCHED, HERE, LOST, MISSING
 from racos.node.fragments.rebuild import Fragments, rebuild
 from racos.node.fragments.values import TooFewFragments, Values
 from racos.node.log.catalog import Catalog, Unreadable
+from racos.node.log.prefetch import NotYet, Prefetch
 from racos.node.log.writer import LogWriter
 from racos.node.requests import batch_codec as batches
 
@@ -91,6 +92,7 @@ class Healer:
         "_healed_bytes",
         "_later",
         "_lost",
+        "_new_prefetch",
         "_now",
         "_pruned",
         "_pruned_bytes",
@@ -117,6 +119,7 @@ class Healer:
         self.holdings = Holdings(common.me, catalog)
         self._codec = common.codec
         self._catalog = catalog
+        self._new_prefetch = partial(Prefetch, common, catalog.reading)
         self._values = values
         self._append = writer.append
         self._report = common.report
@@ -228,9 +231,8 @@ class Healer:
         """Start what may be started. `absent`: peers not worth asking first."""
         while self.queue and self._may_start():
             position = -heappop(self.queue)
-            wanted = position in self.holdings.missing and position not in self._corrupt
-            if wanted and position not in self._busy:
-                self._start(position, absent)
+            if position not in self._busy:
+                self._start(position, absent, self._new_prefetch())
 
     def _may_start(self) -> bool:
         if self._allowance <= 0:
@@ -247,7 +249,10 @@ class Healer:
         limits, sizes = self.limits, self._busy.values()
         return len(sizes) < limits.distant_batches and sum(sizes) < limits.distant_bytes
 
-    def _start(self, position: int, absent: int) -> None:
+    def _start(self, position: int, absent: int, prefetch: Prefetch) -> None:
+        self._busy.pop(position, None)  # it may have waited for its descriptor
+        if position not in self.holdings.missing or position in self._corrupt:
+            return
         round_, lane = self._catalog.slot(position)
         mask = self.holdings.needed(position) & ~self._catalog.held(position)
         if not mask:
@@ -255,7 +260,11 @@ class Healer:
                 self.holdings.found_durable(position)
             return
         try:
-            descriptor = self._catalog.descriptor(position)
+            descriptor = self._catalog.prefetched(position, prefetch)
+        except NotYet:
+            self._busy[position], self._started_at = self.limits.batch_bytes_min, self._now
+            prefetch.then = partial(self._start, position, absent, prefetch)
+            return
         except Unreadable as error:
             self._not_now(position, error)
             return

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 from racos.core.quorum import bits
 from racos.node.log import entries
 from racos.node.log.catalog import Unreadable
+from racos.node.log.prefetch import NotYet
 from racos.node.slices import Slices
 
 if TYPE_CHECKING:
@@ -117,8 +118,12 @@ class Repacker:
         if self._candidates:
             if not recoder.has_room(now):
                 return False
+            position = self._candidates.popleft()
             try:
-                self._begun += recoder.begin(self._candidates.popleft(), now, LIVE_SHARE_MAX)
+                self._begun += recoder.begin(position, now, LIVE_SHARE_MAX, self._candidates)
+            except NotYet:
+                self._candidates.appendleft(position)
+                return False
             except Unreadable:  # the catalog has named it
                 self._begun += 1
             return True

@@ -8,6 +8,7 @@ slot counts: they may mean another one, or have no say in it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from racos.core.effects import Chunk
@@ -179,7 +180,7 @@ class Guests:
 
     def _serve(self, peer: int, guest: Guest, position: int) -> None:
         """History, as far as its generation goes."""
-        catalog, end, tell = self._driver.catalog, self._driver.frontier, self._driver.tell
+        keeper, end, tell = self._driver.keeper, self._driver.frontier, self._driver.tell
         self.waiting.pop(peer, None)
         if self._number == NOWHERE:
             return  # it has nothing, and knows no generation
@@ -190,15 +191,19 @@ class Guests:
                 tell(peer, wire.Behind(max(1, self._generations.newest.start_position)))
                 return
             end = min(end, known[guest.generation].end_position)
-        if not self._driver.keeper.remembers(peer, position):
+        if not keeper.remembers(peer, position):
             return
         if position < end:
-            chunk = catalog.chunk(position, end)
+            chunk = keeper.history(peer, position, end, partial(self._serve_again, peer, position))
             batches = tuple([each for each in chunk.batches if each[0] < end])
             if position < min(chunk.end, end):
                 tell(peer, Chunk(position, min(chunk.end, end), batches, end))
         elif guest.generation == self._number:
             self.waiting[peer] = position
+
+    def _serve_again(self, peer: int, position: int) -> None:
+        if peer in self.known and peer not in self.waiting:  # else it has come further meanwhile
+            self._serve(peer, self.known[peer], position)
 
     def tell_waiting(self) -> None:
         """Those who have asked for history before there was any."""

@@ -10,8 +10,7 @@ A defragmentation moves values in the same way (`racos.node.fragments.repacker`)
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterable
 from math import inf
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +22,7 @@ from racos.mvcc.command import (
 from racos.node.common import shown_key
 from racos.node.fragments.values import Loaded
 from racos.node.log.catalog import Unreadable
+from racos.node.log.prefetch import NotYet
 from racos.node.requests import batch_codec
 
 if TYPE_CHECKING:
@@ -50,6 +50,7 @@ class Recoder:
         "_driver",
         "_last",
         "_pause_until",
+        "_prefetch",
         "_quickest",
         "_rate",
         "_under_way",
@@ -61,6 +62,7 @@ class Recoder:
     def __init__(self, driver: Driver, bytes_per_second: int, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._driver = driver
+        self._prefetch = driver.keeper.new_prefetch()
         self._rate = bytes_per_second
         self._allowance = 0.0
         self._last = 0.0
@@ -115,13 +117,18 @@ class Recoder:
             return
         live = driver.live(now)
         rank = (live & (1 << driver.me) - 1).bit_count()
-        for position in positions:
+        own = [position for position in positions if position % live.bit_count() == rank]
+        for index, position in enumerate(own):
+            try:
+                self.begin(position, now, following=own[index + 1 :])
+            except NotYet:
+                return
+            except Unreadable:
+                pass  # named already, and repaired by the next pass
             self._above = position
-            if position % live.bit_count() == rank:
-                with suppress(Unreadable):  # named already, and repaired by the next pass
-                    self.begin(position, now)
-                if not self.has_room(now):
-                    return
+            if not self.has_room(now):
+                return
+        self._above = positions[-1]
 
     def _rest(self, now: float, *, is_done: bool) -> None:
         self.is_done = is_done
@@ -130,14 +137,16 @@ class Recoder:
         if is_done:
             self._driver.store.recoded_all()
 
-    def begin(self, position: int, now: float, live_share_max: float = 1.0) -> bool:
+    def begin(
+        self, position: int, now: float, live_share_max: float = 1.0, following: Iterable[int] = ()
+    ) -> bool:
         """Write again what is needed of a batch, if that is no more of its bytes; whether it is.
-        Raises Unreadable."""
+        Raises Unreadable, or NotYet: see `Catalog.prefetched`."""
         if position in self._under_way:
             return False
         driver = self._driver
         round_, lane = driver.catalog.slot(position)
-        descriptor = driver.catalog.descriptor(position)
+        descriptor = driver.catalog.prefetched(position, self._prefetch, following)
         keyed = list(batch_codec.keyed_values(batch_codec.decode(descriptor, round_, lane)))
         found = [(key, value) for key, value in keyed if driver.store.refers(key, value)]
         size = sum([value.length for _, value in found])

@@ -12,7 +12,7 @@ it before; see `Catalog.free`.
 from __future__ import annotations
 
 from collections import Counter, OrderedDict, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -26,6 +26,7 @@ from racos.node.log.dropped import Dropped
 from racos.node.log.entries import Entry, Places
 from racos.node.log.entry_cache import EntryCache
 from racos.node.log.history import Past
+from racos.node.log.prefetch import Prefetch
 from racos.node.log.records import LogReader, NotNow, Unreadable
 from racos.storage.log import Log, Place
 
@@ -242,6 +243,14 @@ class Catalog:
             place = entry.descriptor
         return self.reading.descriptor(position, place)
 
+    def prefetched(self, position: int, prefetch: Prefetch, following: Iterable[int] = ()) -> bytes:
+        """As `descriptor`, but see `Prefetch.descriptor`; `following` are positions."""
+        place = self.descriptor_place(position)
+        if place is None:
+            return self.descriptor(position)
+        places = filter(None, map(self.descriptor_place, following))
+        return prefetch.descriptor(position, place, places)
+
     def payload(self, position: int) -> Payload:
         """A batch as a replica that restarts knows it: its fragments stay in the log. Raises
         Unreadable."""
@@ -349,9 +358,9 @@ class Catalog:
         """What the index says of an applied batch; None if nothing refers to it."""
         return self._settled(position)
 
-    def chunk(self, start: int, frontier: int) -> Chunk:
+    def chunk(self, start: int, frontier: int, prefetch: Prefetch | None = None) -> Chunk:
         """Decided history from `start` on, for a replica that is behind but not below the floor."""
-        return self.past.chunk(start, frontier)
+        return self.past.chunk(start, frontier, prefetch)
 
     def position(self, batch: PayRecord | Pay) -> int:
         return self.generations.position(batch.round, batch.lane)

@@ -14,6 +14,7 @@ from racos.core.quorum import bits
 from racos.node.common import Common
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.history import TOLD_BYTES_MAX
+from racos.node.log.prefetch import NotYet, Prefetch
 from racos.node.log.records import sealed_size
 from racos.node.log.writer import LogWriter
 from racos.node.peers.fragment_messages import DescriptorReply, DescriptorRequest
@@ -30,9 +31,11 @@ class Descriptors:
         "_asked_at",
         "_catalog",
         "_peers",
+        "_prefetch",
         "_report",
         "_tell",
         "_turn",
+        "_wanted",
         "_writer",
         "guests",
     )
@@ -46,6 +49,8 @@ class Descriptors:
         self.guests = 0  # likewise, of peers behind the lanes: one that leaves may be the only one
         self._turn = 0
         self._asked_at = 0.0
+        self._prefetch = Prefetch(common, catalog.reading)
+        self._wanted: list[tuple[int, int]] = []  # (peer, position): these wait for the disk
 
     def tick(self, now: float) -> None:
         damaged = self._catalog.reading.damaged
@@ -69,12 +74,26 @@ class Descriptors:
                 return
 
     def serve(self, peer: int, request: DescriptorRequest) -> None:
-        try:
-            descriptor = self._catalog.descriptor(request.position)
-        except Unreadable:
-            return  # another member is asked next
-        if len(descriptor) <= TOLD_BYTES_MAX:
-            self._tell(peer, DescriptorReply(request.position, descriptor))
+        """Who gets no answer asks another member next."""
+        if len(self._wanted) < ASKED_MAX and (peer, request.position) not in self._wanted:
+            self._wanted.append((peer, request.position))
+            self._answer()
+
+    def _answer(self) -> None:
+        while self._wanted:
+            peer, position = self._wanted[0]
+            following = (other for _, other in self._wanted[1:])
+            try:
+                descriptor = self._catalog.prefetched(position, self._prefetch, following)
+            except NotYet:
+                self._prefetch.then = self._answer
+                return
+            except Unreadable:
+                pass
+            else:
+                if len(descriptor) <= TOLD_BYTES_MAX:
+                    self._tell(peer, DescriptorReply(position, descriptor))
+            del self._wanted[0]
 
     def take(self, peer: int, reply: DescriptorReply) -> None:
         position, descriptor = reply

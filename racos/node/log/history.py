@@ -8,9 +8,11 @@ forgotten what a batch was; who needs it takes the whole state instead
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterator
 
 from racos.core.effects import Chunk
 from racos.core.messages import Payload
+from racos.node.log.prefetch import NotYet, Prefetch
 from racos.node.log.records import LogReader, Unreadable
 from racos.storage.log import Place
 
@@ -80,10 +82,11 @@ class Past:
         self.floor = position
         self.end = max(self.end, position)
 
-    def chunk(self, start: int, frontier: int) -> Chunk:
+    def chunk(self, start: int, frontier: int, prefetch: Prefetch | None = None) -> Chunk:
         """Decided history from `start` (not below the floor) on, bounded in size.
 
         It ends before a batch that the log does not give back: another replica has that one.
+        With `prefetch`, also before one that is not in memory yet.
         """
         assert start >= self.floor, "asked for what may be forgotten"
         batches: list[tuple[int, Payload]] = []
@@ -96,10 +99,19 @@ class Past:
                 break
             place, coded = self._batches[position]
             try:
-                payload = Payload(self._reading.descriptor(position, place), coded)
-            except Unreadable:
+                if prefetch is None:
+                    descriptor = self._reading.descriptor(position, place)
+                else:
+                    following = self._places(first + len(batches) + 1)
+                    descriptor = prefetch.descriptor(position, place, following)
+            except (NotYet, Unreadable):
                 end = position
                 break
-            batches.append((position, payload))
-            size += len(payload.descriptor)
+            batches.append((position, Payload(descriptor, coded)))
+            size += len(descriptor)
         return Chunk(start, end, tuple(batches), frontier)
+
+    def _places(self, first: int) -> Iterator[Place]:
+        """Of what fills a chunk beside the batch before `ones[first]`."""
+        for position in self._applied[first : first + CHUNK_BATCHES_MAX - 1]:
+            yield self._batches[position][0]

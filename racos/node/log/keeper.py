@@ -6,8 +6,9 @@ Which parts of batches are needed (`catalog`), where a start begins to read (`re
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol, TypeAlias
 
 from racos.core.config import Change, Configs
@@ -24,6 +25,7 @@ from racos.node.log.descriptors import Descriptors
 from racos.node.log.holds import Holds
 from racos.node.log.known_damage import KnownDamage
 from racos.node.log.long_reads import LongReads
+from racos.node.log.prefetch import Prefetch
 from racos.node.log.records import values_per_fragment
 from racos.node.log.retention import Retention
 from racos.node.log.writer import LogWriter
@@ -53,6 +55,7 @@ class Keeper:
         "_holds",
         "_log",
         "_me",
+        "_prefetches",
         "_replayed",
         "_send",
         "_shelf",
@@ -65,6 +68,7 @@ class Keeper:
         "is_cramped",
         "long_reads",
         "may_hold",
+        "new_prefetch",
         "receiver",
         "retention",
         "scrubber",
@@ -92,6 +96,8 @@ class Keeper:
         self._send = common.tell
         self._changes: Counter[int] = Counter()  # references, since the last step
         self._asked: dict[int, StateRequest] = {}  # by peers that wait for an answer
+        self.new_prefetch = partial(Prefetch, common, catalog.reading)
+        self._prefetches: dict[int, Prefetch] = defaultdict(self.new_prefetch)  # by peer
         self._replayed = False  # all of the log that a start reads
         self._applied = read_applied(common.shelf).position  # below it the index has all applied
         self.is_cramped = False  # hardly any disk is left: write nothing that nobody waits for
@@ -171,9 +177,21 @@ class Keeper:
         """A peer is stuck at a slot that is decided here: history, if it is remembered."""
         if not self.remembers(peer, position):
             return
-        chunk = self.catalog.chunk(position, frontier)
+
+        def again() -> None:  # more may be decided by then
+            self.serve(peer, position, max(frontier, self.catalog.past.end))
+
+        chunk = self.history(peer, position, frontier, again)
         if chunk.end > position:
             self._send(peer, chunk)
+
+    def history(self, peer: int, position: int, frontier: int, again: Callable[[], None]) -> Chunk:
+        """As far as it is in memory. If nothing is, `again` is called when the disk has given some,
+        unless that peer asks anew: however often it does meanwhile, it gets one answer."""
+        prefetch = self._prefetches[peer]
+        chunk = self.catalog.chunk(position, frontier, prefetch)
+        prefetch.then = again if prefetch.busy and chunk.end == position else None
+        return chunk
 
     def remembers(self, peer: int, position: int) -> bool:
         """Whether the history that a peer asks for can be told; if not, the peer hears that."""
@@ -284,6 +302,7 @@ class Keeper:
         return self.cleaner.statistics()
 
     def close(self) -> None:
+        self.catalog.reading.is_closed = True
         self.scrubber.close()
         self.sender.close()
         self.receiver.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import IntEnum
 from functools import lru_cache
 from typing import TypeAlias
@@ -162,7 +163,16 @@ class NotNow(Exception):
 class LogReader:
     """Parts of batches. `report` is told in one line, once each, of what is damaged or gone."""
 
-    __slots__ = ("_log", "_report", "_reported", "_short", "bad_headers", "bad_segment", "damaged")
+    __slots__ = (
+        "_log",
+        "_report",
+        "_reported",
+        "_short",
+        "bad_headers",
+        "bad_segment",
+        "damaged",
+        "is_closed",
+    )
 
     def __init__(self, log: Log, report: Callable[[str], None]) -> None:
         self._log = log
@@ -173,6 +183,7 @@ class LogReader:
         self.bad_segment = 0  # the last one in which anything is known to be damaged
         self.bad_headers: set[int] = set()  # segments
         self._short = False  # a shortage was reported, and no fragment was read since
+        self.is_closed = False  # its driver has ended: nobody wants what is still being read
 
     def descriptor(self, position: int, place: Place) -> bytes:
         """A batch's descriptor, checked. Raises Unreadable."""
@@ -187,6 +198,14 @@ class LogReader:
                 self.damaged[position] = place
                 self.found_damage(place.segment)
             raise Unreadable(where) from None
+
+    def checked(self, position: int, place: Place, sealed: bytes | None) -> bytes:
+        """Likewise, of what `now` or `later` gave. If that is no good it is read again, to learn
+        why."""
+        if sealed is not None:
+            with suppress(BadDescriptor):
+                return unseal(sealed)
+        return self.descriptor(position, place)
 
     def found_damage(self, segment: int) -> None:
         self.bad_segment = max(self.bad_segment, segment)

@@ -16,6 +16,9 @@ missing, and healed like any others.
 from __future__ import annotations
 
 import struct
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from racos.core.generations import Generations
@@ -30,9 +33,11 @@ from racos.node.log import checkpoint, entries, retention
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.entries import Entry
 from racos.node.log.index_step import IndexStep
+from racos.node.log.prefetch import NotYet, Prefetch
 from racos.node.log.writer import LogWriter
 from racos.node.peers.state_room import StateRoom
 from racos.node.peers.wire import Behind, StateChunk, StateRequest
+from racos.storage.log import Place
 
 CHUNK_BYTES = 512 << 10
 # A value longer than so many chunks goes in pieces: the names of all keys that one revision deleted
@@ -78,6 +83,7 @@ class Sender:
     __slots__ = (
         "_catalog",
         "_log",
+        "_prefetches",
         "_report",
         "_rests_until",
         "_sessions",
@@ -94,6 +100,9 @@ class Sender:
         self._shelf = common.shelf
         self._catalog = catalog
         self._sessions: dict[int, Sending] = {}  # by peer
+        self._prefetches: dict[int, Prefetch] = defaultdict(
+            partial(Prefetch, common, catalog.reading)
+        )
         self._rests_until = 0.0
         self.now = 0.0
         self.sent_bytes = 0
@@ -104,8 +113,9 @@ class Sender:
         return bool(self._sessions)
 
     def answer(self, peer: int, request: StateRequest, frontier: int) -> StateChunk | None:
-        """The next part for this peer; None if it has to ask again later: too many are served, or a
-        batch below the `frontier` is not applied yet, and the state is in the middle of it.
+        """The next part for this peer; None if it has to ask again later: too many are served, a
+        batch below the `frontier` is not applied yet, and the state is in the middle of it, or the
+        part is still on the disk.
         """
         session = self._sessions.get(peer)
         if not request.after and (session is None or session.number != request.number):
@@ -118,7 +128,9 @@ class Sender:
             return StateChunk(request.number, 0, (), last=True)  # forgotten: it has to begin again
         self._sessions[peer] = session
         try:
-            found = self._chunk(session, request)
+            found = self._chunk(session, request, self._prefetches[peer])
+        except NotYet:
+            return None
         except Unreadable:  # named already, and soon repaired: the peer begins again
             self.end(peer)
             return StateChunk(request.number, 0, (), last=True)
@@ -138,7 +150,10 @@ class Sender:
             self.end(next(sent, -1))
         return len(self._sessions) < SESSIONS_MAX
 
-    def _chunk(self, session: Sending, request: StateRequest) -> StateChunk | _Long:
+    def _chunk(
+        self, session: Sending, request: StateRequest, prefetch: Prefetch
+    ) -> StateChunk | _Long:
+        """It ends before a descriptor that is not in memory. Raises NotYet if that is the first."""
         after = request.after
         if session.long is not None and session.long.after == after:
             return session.long
@@ -152,7 +167,13 @@ class Sender:
             if key in _OWN:
                 continue
             if key.startswith(entries.PREFIX):
-                value = self._portable(entries.position_of(key), value)
+                try:
+                    value = _portable(key, value, session.snapshot, prefetch)
+                except NotYet:
+                    if not found:
+                        raise
+                    last = False
+                    break
             if len(value) > WHOLE_CHUNKS_MAX * self.part_bytes and request.have is not None:
                 if not found:
                     return _Long(after, key, value)
@@ -170,12 +191,6 @@ class Sender:
         return StateChunk(
             session.number, session.frontier, (entry,), False, len(long.value), offset
         )
-
-    def _portable(self, position: int, data: bytes) -> bytes:
-        """An entry for another replica: how often it is referred to, and its descriptor."""
-        entry = entries.decode(data)
-        descriptor = self._catalog.reading.descriptor(position, entry.descriptor)
-        return _REFERENCES.pack(entry.references) + descriptor
 
     def tick(self, now: float) -> None:
         self.now = now
@@ -195,6 +210,7 @@ class Sender:
                     self._report(f"state.withdrawn to_lane={peer}: {why}")
 
     def end(self, peer: int) -> None:
+        self._prefetches.pop(peer, None)
         session = self._sessions.pop(peer, None)
         if session is not None:
             session.snapshot.close()
@@ -202,6 +218,18 @@ class Sender:
     def close(self) -> None:
         for peer in list(self._sessions):
             self.end(peer)
+
+
+def _portable(key: bytes, data: bytes, snapshot: Snapshot, prefetch: Prefetch) -> bytes:
+    """An entry for another replica: how often it is referred to, and its descriptor."""
+    entry, following = entries.decode(data), _places_behind(key, snapshot)
+    descriptor = prefetch.descriptor(entries.position_of(key), entry.descriptor, following)
+    return _REFERENCES.pack(entry.references) + descriptor
+
+
+def _places_behind(key: bytes, snapshot: Snapshot) -> Iterator[Place]:
+    for _, data in snapshot.scan(key + b"\0", entries.END):
+        yield entries.decode(data).descriptor
 
 
 class Stage(Protocol):
