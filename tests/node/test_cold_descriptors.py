@@ -169,6 +169,23 @@ def test_healing(disks):
     assert not disks.waits
 
 
+def test_healing_goes_on_if_nobody_needs_a_batch_by_the_time_it_is_read(disks):
+    cluster = one_has_missed_all(disks)
+    healer = cluster.start(2).healer
+    disks.run(cluster, level(cluster))
+    cluster.run(0.5)
+    disks.work()
+    healer.limits = Healing()
+    cluster.run(0.5)
+    assert len(disks.waiting) == healer.limits.batches < KEYS - 1
+    cluster.do(0, DeleteRange(b"k1", b"l"))
+    cluster.do(0, Compact(cluster.do(0, Put(b"~")).revision))
+    cluster.run(3.0)
+    assert healer.statistics().missing == 1
+    disks.run(cluster, lambda: not healer.statistics().missing)
+    assert healer.statistics().healed == 1
+
+
 def test_descriptors_for_one_whose_own_are_damaged(disks, monkeypatch):
     monkeypatch.setattr(descriptors, "ASKED_MAX", 20)
     cluster = one_has_missed_all(disks)
