@@ -1,5 +1,7 @@
 """No member waits for its disk while it tells another what was written, or works through that."""
 
+import errno
+
 import pytest
 
 from racos.core.messages import Ask
@@ -132,6 +134,23 @@ def test_damage_that_is_found_so_is_named_and_not_told(disks):
     assert sum(f"log.unreadable position={ones[3]} " in line for line in cluster.reports) == 1
 
 
+def test_a_read_that_fails_is_named_and_nothing_is_told(disks, monkeypatch):
+    cluster = one_has_missed_all(disks)
+    driver, sent = cluster.driver(0), told(cluster, 0)
+    first = driver.catalog.past.ones[0]
+
+    def failing(_self, _offset, _length):
+        raise OSError(errno.EIO, "Input/output error")
+
+    driver.keeper.serve(2, first, driver.frontier)
+    monkeypatch.setattr(MemFile, "read", failing)
+    disks.work()
+    assert not sent
+    (line,) = [line for line in cluster.reports if line.startswith("log.unreadable")]
+    assert f"position={first} " in line
+    assert line.endswith("Input/output error")
+
+
 def test_a_member_that_has_ended_tells_nothing_more(disks):
     cluster = one_has_missed_all(disks)
     driver, sent = cluster.driver(0), told(cluster, 0)
@@ -152,6 +171,21 @@ def test_the_state_for_one_that_was_away_for_too_long(disks, monkeypatch, places
     positions = {position for position, _, _ in ahead.held_places()}
     assert len(positions) == KEYS
     assert all(taken.descriptor(each) == ahead.descriptor(each) for each in positions)
+
+
+def test_a_part_of_the_state_is_never_empty_and_takes_one_job(disks):
+    cluster = one_has_missed_all(disks, **FORGETFUL)
+    driver, after, waited = cluster.driver(0), b"", 0
+    for _ in range(10):
+        part = driver.keeper.sender.answer(2, wire.StateRequest(1, after), driver.frontier)
+        if part is None:
+            waited += disks.work()
+        elif part.last:
+            break
+        else:
+            after = part.entries[-1][0]
+    assert part.last
+    assert waited == 1
 
 
 def test_healing(disks):
@@ -196,6 +230,23 @@ def test_descriptors_for_one_whose_own_are_damaged(disks, monkeypatch):
     assert disks.run(cluster, lambda: not disks.waiting) == 2
     assert not disks.waits
     assert sent == [(each, driver.catalog.descriptor(each)) for each in positions[:20]]
+
+
+def test_descriptors_of_batches_that_only_history_has(disks):
+    cluster = three(disks)
+    cluster.crash(2)
+    for number in range(KEYS):
+        cluster.do(0, Put(b"k%d" % number, b"not coded"))
+    cluster.run(3.0)
+    driver, sent = cluster.driver(0), told(cluster, 0)
+    positions, disks.waits = driver.catalog.past.ones[-3:], 0
+    assert positions
+    assert not any(map(driver.catalog.descriptor_place, positions))
+    for position in positions:
+        driver.keeper.descriptors.serve(1, DescriptorRequest(position))
+    disks.run(cluster, lambda: not disks.waiting)
+    assert not disks.waits
+    assert sent == [(each, driver.catalog.descriptor(each)) for each in positions]
 
 
 def test_a_defragmentation(disks):
@@ -268,6 +319,20 @@ def test_if_it_has_come_further_meanwhile_it_still_waits_for_what_comes_next(dis
         driver.on_frame(3, *wire.encode([Ask(position)]))
     assert disks.work() == 1
     assert driver.guests.waiting == {3: driver.frontier}
+
+
+def test_one_that_is_no_guest_any_more_by_then_is_told_nothing(disks):
+    cluster = growing(disks)
+    fourth, driver = cluster.add(1), cluster.driver(1)
+    disks.run(cluster, lambda: cluster.driver(fourth).store.revision == driver.store.revision)
+    cluster.run(0.5)
+    disks.work()
+    cluster.do(1, Put(b"new", value(0)))
+    driver.on_frame(3, *wire.encode([Ask(driver.catalog.past.ones[-1])]))
+    driver.guests.down(3)
+    assert disks.work() == 1
+    assert 3 not in driver.guests.known
+    assert 3 not in driver.guests.waiting
 
 
 def test_a_disk_that_does_not_tell_is_waited_for_once_at_a_time(disks, monkeypatch):

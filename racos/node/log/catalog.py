@@ -235,21 +235,21 @@ class Catalog:
 
     def descriptor(self, position: int) -> bytes:
         """A batch's descriptor, read from the log and checked. Raises Unreadable."""
-        place = self.past.descriptor(position)
+        place = self._readable_at(position)
         if place is None:
-            entry = self._entry(position)
-            if entry is None:
-                raise Unreadable(f"nothing refers to the batch of slot {position} any more")
-            place = entry.descriptor
+            raise Unreadable(f"nothing refers to the batch of slot {position} any more")
         return self.reading.descriptor(position, place)
 
     def prefetched(self, position: int, prefetch: Prefetch, following: Iterable[int] = ()) -> bytes:
         """As `descriptor`, but see `Prefetch.descriptor`; `following` are positions."""
-        place = self.descriptor_place(position)
+        place = self._readable_at(position)
         if place is None:
-            return self.descriptor(position)
-        places = filter(None, map(self.descriptor_place, following))
-        return prefetch.descriptor(position, place, places)
+            return self.descriptor(position)  # raises, unless the queue engine knows more
+        return prefetch.descriptor(position, place, filter(None, map(self._readable_at, following)))
+
+    def _readable_at(self, position: int) -> Place | None:
+        """Where a descriptor is: history has those of batches that nothing refers to, too."""
+        return self.past.descriptor(position) or self.descriptor_place(position)
 
     def payload(self, position: int) -> Payload:
         """A batch as a replica that restarts knows it: its fragments stay in the log. Raises
