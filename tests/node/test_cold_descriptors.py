@@ -14,12 +14,15 @@ from racos.node.peers import wire
 from racos.node.peers.fragment_messages import DescriptorRequest
 from racos.storage.log import Log
 from racos.storage.memdisk import MemFile
+from racos.storage.record import SEGMENT_HEADER_BYTES
+from racos.storage.segment import segment_name
 from tests.node.batches import put_together
 from tests.node.cluster import Cluster
 from tests.node.growing import Growing
 from tests.node.test_cold_disk import SlowReader
 from tests.node.test_growing import agreed
 from tests.node.test_rot import rot_descriptor
+from tests.node.test_scrubber import flip
 
 KEYS = 30
 FORGETFUL = {"space": Space(history_bytes=0), "segment_bytes": 4096}
@@ -259,6 +262,45 @@ def test_a_defragmentation(disks):
     cluster.driver(1).repacker.ask()
     disks.run(cluster, lambda: not cluster.driver(1).repacker.is_asked)
     assert "defrag.done batches=8 failed=0" in cluster.reports
+    assert not disks.waits
+
+
+def with_a_damaged_fragment(disks, **options):
+    """In the first segment of the second member. Returns its position, too."""
+    cluster = three(disks, **options)
+    for number in range(KEYS):
+        cluster.do(0, Put(b"k%d" % number, value(number)))
+    cluster.run(0.5)
+    position, _, place = cluster.driver(1).catalog.held_places()[10]
+    assert place.segment == 1
+    flip(cluster, 1, segment_name(1), place.offset + 7)
+    disks.waits = 0
+    return cluster, position
+
+
+def test_a_scrub_that_has_met_damage(disks):
+    cluster, position = with_a_damaged_fragment(disks)
+    scrubber = cluster.driver(1).keeper.scrubber
+    scrubber.limits = Scrubbing()
+    assert disks.run(cluster, lambda: scrubber.statistics().passes) < KEYS / 2
+    assert scrubber.statistics().dropped_fragments == 1
+    assert sum(f"slot={position} fragment=1" in line for line in cluster.reports) == 1
+    assert not disks.waits
+
+
+def test_a_damaged_segment_that_is_emptied(disks):
+    space = Space(history_bytes=0, live_share_max=1.0)
+    cluster, position = with_a_damaged_fragment(disks, space=space)
+    driver = cluster.driver(1)
+    flip(cluster, 1, segment_name(1), SEGMENT_HEADER_BYTES + 9)  # so no record is found
+    driver.log.end_segment()
+    for number in range(3):
+        cluster.do(0, Put(b"later%d" % number))
+        cluster.run(0.5)
+    jobs = disks.run(cluster, lambda: any("cannot be moved" in line for line in cluster.reports))
+    assert jobs < KEYS / 2
+    left = [at for at, _, place in driver.catalog.held_places() if place.segment == 1]
+    assert left == [position]
     assert not disks.waits
 
 

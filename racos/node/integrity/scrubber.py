@@ -13,7 +13,7 @@ What is not in memory is read off the node's loop; only behind a damaged head th
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from typing import NamedTuple, TypeAlias
@@ -26,6 +26,7 @@ from racos.node.common import Common
 from racos.node.disk.reader import Fetching
 from racos.node.log import entries, records
 from racos.node.log.catalog import Catalog, Unreadable
+from racos.node.log.prefetch import Prefetch
 from racos.node.requests import batch_codec
 from racos.node.slices import Slices
 from racos.storage.disk import is_shortage
@@ -74,6 +75,7 @@ class Scrubber:
         "_log",
         "_now",
         "_passes",
+        "_prefetch",
         "_read_bytes",
         "_report",
         "_slices",
@@ -84,6 +86,7 @@ class Scrubber:
     def __init__(self, common: Common, catalog: Catalog, limits: Scrubbing) -> None:
         self.limits = limits
         self._fetching = Fetching(common.reader)
+        self._prefetch = Prefetch(common, catalog.reading)
         self._slices = Slices(common.clock)
         self._log = common.log
         self._catalog = catalog
@@ -110,7 +113,7 @@ class Scrubber:
             self._slices.repeat(self._go_on, share=SHARE)
 
     def _go_on(self) -> bool:
-        if self._work is None or self._allowance <= 0 or self._fetching.busy:
+        if self._work is None or self._allowance <= 0 or self._fetching.busy or self._prefetch.busy:
             return False
         self._step(self._work)
         return True
@@ -242,14 +245,18 @@ class Scrubber:
         while key is not None:
             named, key = self._catalog.named(key)
             yield _RECORD_BYTES * len(named)
+            found: dict[int, _Places] = {}
             for position, entry in named:
                 here = {
                     index: places
                     for index, places in entry.fragments.items()
                     if places and places[0].segment == scan.number and places[0].offset < end
                 }
-                is_here = entry.descriptor.segment == scan.number or here
-                if is_here and not (yield from self._named(scan, position, here)):
+                if here or entry.descriptor.segment == scan.number:
+                    found[position] = here
+            positions = list(found)
+            for behind, (position, here) in enumerate(found.items(), 1):
+                if not (yield from self._named(scan, position, here, positions[behind:])):
                     unknown[position] = here
         until = self._now + REPAIR_SECONDS
         for position, here in unknown.items():
@@ -258,10 +265,12 @@ class Scrubber:
                 yield 0
             yield from self._named(scan, position, here)
 
-    def _named(self, scan: Scan, position: int, here: _Places) -> Generator[int, None, bool]:
+    def _named(
+        self, scan: Scan, position: int, here: _Places, following: Sequence[int] = ()
+    ) -> Generator[int, None, bool]:
         """Whether these fragments could be told good from bad."""
         try:
-            descriptor = self._catalog.descriptor(position)
+            descriptor = yield from self._catalog.awaited(position, self._prefetch, following)
         except Unreadable:
             return False  # the catalog has named it
         yield len(descriptor)

@@ -12,7 +12,7 @@ it before; see `Catalog.free`.
 from __future__ import annotations
 
 from collections import Counter, OrderedDict, deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -26,7 +26,7 @@ from racos.node.log.dropped import Dropped
 from racos.node.log.entries import Entry, Places
 from racos.node.log.entry_cache import EntryCache
 from racos.node.log.history import Past
-from racos.node.log.prefetch import Prefetch
+from racos.node.log.prefetch import NotYet, Prefetch
 from racos.node.log.records import LogReader, NotNow, Unreadable
 from racos.storage.log import Log, Place
 
@@ -246,6 +246,17 @@ class Catalog:
         if place is None:
             return self.descriptor(position)  # raises, unless the queue engine knows more
         return prefetch.descriptor(position, place, filter(None, map(self._readable_at, following)))
+
+    def awaited(
+        self, position: int, prefetch: Prefetch, following: Iterable[int]
+    ) -> Generator[int, None, bytes]:
+        """Likewise, for work in steps. Yields 0, and is to go on when `prefetch` is not busy."""
+        while True:
+            try:
+                return self.prefetched(position, prefetch, following)
+            except NotYet:
+                pass
+            yield 0
 
     def _readable_at(self, position: int) -> Place | None:
         """Where a descriptor is: history has those of batches that nothing refers to, too."""

@@ -114,7 +114,7 @@ class Cleaner:
         self._scan: Scan | None = None  # of the segment that is being emptied
         self._record: Stored | None = None  # of it, which is being copied
         self._emptying = 0
-        self._salvage = Salvage(catalog, writer, self._fetching, common.report)
+        self._salvage = Salvage(common, catalog, writer, self._fetching)
         self._salvaging: Iterator[int] | None = None  # what its records have left in it
         self._given_up: dict[int, tuple[float, float]] = {}  # segment -> until when, for how long
         self._condemned: dict[int, int] = {}  # segment -> log sequence when nothing was left in it
@@ -148,7 +148,7 @@ class Cleaner:
             self._slices.repeat(self._go_on, share=SHARE)
 
     def _go_on(self) -> bool:
-        if self._scan is None or self._allowance <= 0 or self._fetching.busy:
+        if self._scan is None or self._allowance <= 0 or self._fetching.busy or self._salvage.waits:
             return False
         if self._salvaging is None:
             self._step(self._scan)

@@ -7,16 +7,18 @@ the last k.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 
 from google.protobuf.message import DecodeError
 
 from racos.core.messages import Payload, PayRecord
 from racos.erasure.verify import BadFragment, check_fragment
 from racos.mvcc.command import CodedValue
+from racos.node.common import Common
 from racos.node.disk.reader import Fetching
 from racos.node.log import entries
 from racos.node.log.catalog import Catalog, Unreadable
+from racos.node.log.prefetch import Prefetch
 from racos.node.log.writer import LogWriter
 from racos.node.requests.batch_codec import coded_values
 from racos.storage.disk import is_shortage
@@ -28,16 +30,22 @@ _ENTRY_BYTES = 200  # what looking at an entry of the index costs, as bytes of a
 class Salvage:
     """One per node."""
 
-    __slots__ = ("_catalog", "_fetching", "_report", "_writer", "copied_bytes")
+    __slots__ = ("_catalog", "_fetching", "_prefetch", "_report", "_writer", "copied_bytes")
 
     def __init__(
-        self, catalog: Catalog, writer: LogWriter, fetching: Fetching, report: Callable[[str], None]
+        self, common: Common, catalog: Catalog, writer: LogWriter, fetching: Fetching
     ) -> None:
         self._catalog = catalog
         self._writer = writer
         self._fetching = fetching
-        self._report = report
+        self._prefetch = Prefetch(common, catalog.reading)
+        self._report = common.report
         self.copied_bytes = 0
+
+    @property
+    def waits(self) -> bool:
+        """For a descriptor from the disk: no step gets further meanwhile."""
+        return self._prefetch.busy
 
     def steps(self, scan: Scan) -> Iterator[int]:
         """The work on one segment, which reads all entries of the index; the bytes that each step
@@ -46,15 +54,22 @@ class Salvage:
         while key is not None:
             named, key = self._catalog.named(key)
             yield _ENTRY_BYTES * len(named)
-            for position, entry in named:
-                if any(place.segment == scan.number for place in entry.spans()):
-                    yield from self._batch(scan, position, entry)
+            here = {
+                position: entry
+                for position, entry in named
+                if any(place.segment == scan.number for place in entry.spans())
+            }
+            positions = list(here)
+            for behind, (position, entry) in enumerate(here.items(), 1):
+                yield from self._batch(scan, position, entry, positions[behind:])
 
-    def _batch(self, scan: Scan, position: int, entry: entries.Entry) -> Iterator[int]:
+    def _batch(
+        self, scan: Scan, position: int, entry: entries.Entry, following: Sequence[int]
+    ) -> Iterator[int]:
         catalog = self._catalog
         round_, lane = catalog.slot(position)
         try:
-            descriptor = catalog.descriptor(position)
+            descriptor = yield from catalog.awaited(position, self._prefetch, following)
             values = coded_values(descriptor, round_, lane)
         except (Unreadable, DecodeError, ValueError):
             return
