@@ -191,6 +191,23 @@ def test_a_part_of_the_state_is_never_empty_and_takes_one_job(disks):
     assert waited == 1
 
 
+def test_what_was_read_for_a_state_is_not_kept_beyond_its_end(disks):
+    cluster = one_has_missed_all(disks, **FORGETFUL)
+    driver = cluster.driver(0)
+    sender = driver.keeper.sender
+
+    def ask_until_the_disk_is_needed(number):
+        after = b""
+        while part := sender.answer(2, wire.StateRequest(number, after), driver.frontier):
+            assert not part.last
+            after = part.entries[-1][0]
+
+    for number in (1, 2):
+        ask_until_the_disk_is_needed(number)
+        assert disks.work() == 1
+        sender.end(2)
+
+
 def test_healing(disks):
     cluster = one_has_missed_all(disks)
     healer = cluster.start(2).healer

@@ -10,6 +10,8 @@ from racos.errors import NotForLearner, Unavailable
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.members.commands import MemberLeave
 from racos.mvcc.store import Store
+from racos.node.growth.recoder import Recoder
+from racos.node.log.catalog import Unreadable
 from tests.node.cluster import Outcome
 from tests.node.growing import Growing
 
@@ -213,6 +215,23 @@ def test_values_that_came_one_by_one_are_coded_anew_several_at_a_time() -> None:
     assert not recoded(cluster)()
     assert cluster.run(0.2, recoded(cluster))
     assert sum(cluster.driver(each.id).recoder.recoded for each in cluster.alive()) == 300
+
+
+def test_what_has_failed_is_tried_again_though_another_member_does_not_get_on(monkeypatch) -> None:
+    cluster, begin, tried = Growing(), Recoder.begin, set()
+    for number in range(30):
+        cluster.do(1, Put(b"k%d" % number, b"x" * 100))
+    last = max(position for position, _, _ in cluster.driver(1).catalog.held_places())
+
+    def failing(recoder, position, now, **more):
+        if position == last or (recoder, position) not in tried:
+            tried.add((recoder, position))
+            raise Unreadable
+        return begin(recoder, position, now, **more)
+
+    monkeypatch.setattr(Recoder, "begin", failing)
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
+    assert cluster.run(3.0, lambda: cluster.driver(1).catalog.older_codes(-1, 30) == [last])
 
 
 @pytest.mark.parametrize(
