@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 __all__ = [
     "HANDSHAKE_BYTES_MAX",
     "PROTOCOL_VERSION",
+    "STRANGER",
     "Address",
     "Joining",
     "OtherCode",
@@ -41,6 +42,7 @@ _WELCOME = b"WELC"
 _REFUSAL = b"NOPE"
 _QUESTION = b"WHO?"  # of a new member, which has no id yet: and where it is reached
 _ANSWER = b"THEY"
+STRANGER = "which is no peer here"
 _REMOVED = "which was removed from this cluster"
 # The flags with which a member founded its cluster found it once more on an empty directory.
 _ALONE = (
@@ -143,7 +145,7 @@ class Self(NamedTuple):
             raise Refused(f"is member {sender:x}, {_REMOVED}")
         if not sender or sender not in self.member_ids or sender == self.member_id:
             hint = _ALONE if len(self.member_ids) == 1 else ""
-            raise Refused(f"is member {sender:x}, which is no peer here{hint}")
+            raise Refused(f"is member {sender:x}, {STRANGER}{hint}")
         if frame[:4] != _ALSO:  # that one needs the token of a connection that was let in
             self._check_origin(_told_origin(frame))
         return self.member_ids.index(sender)

@@ -29,6 +29,7 @@ from racos.transport.connection import (
 from racos.transport.detour import Detour, Ports
 from racos.transport.frame import FRAME_BYTES_MAX, HEAD_BYTES, Buffer, FrameError, encode
 from racos.transport.handshake import (
+    STRANGER,
     Address,
     Joining,
     OtherCode,
@@ -51,6 +52,10 @@ _BACKOFF_SECONDS_MAX = 0.5
 _STABLE_SECONDS = 1.0
 _UNKNOWN_CONNECTIONS_MAX = 64  # accepted, hello not seen yet
 _CLOSE_SECONDS = 1.0
+_LEFT_BEHIND = (
+    ". If all members that this one knows were removed while it was away, it has to begin anew: "
+    "see docs/members.md"
+)
 
 _log = logging.getLogger(__name__)
 
@@ -492,7 +497,8 @@ class Mesh:
 
     def _incoming_refused(self, host: str, reason: str) -> None:
         subject = f"from={host} peer {reason}"
-        self._notices.tell(logging.WARNING, subject, f"peer.rejected {subject}")
+        hint = _LEFT_BEHIND if reason.endswith(STRANGER) and not self.up() else ""
+        self._notices.tell(logging.WARNING, subject, f"peer.rejected {subject}{hint}")
 
     def _incoming_lost(self, incoming: Incoming) -> None:
         self._accepted.discard(incoming)

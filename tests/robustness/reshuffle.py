@@ -17,6 +17,7 @@ import grpc
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
+from racos.storage.identity import find_identity
 from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
@@ -56,6 +57,10 @@ class Operator:
         cluster = self._cluster
         while self._away:
             self._start()
+        for name in self._left_behind():
+            self._say(f"{name} begins anew")
+            cluster.kill(name)
+            cluster.begin_anew(name)
         while self._learners:
             wait_until(lambda: self._promote() is not False, "a promotion")
         voters = (len(cluster.names) - 1) // 2 * 2 + 1
@@ -145,6 +150,18 @@ class Operator:
             return None
         voters = cluster.figure(others[0], "racos_voters")
         return name if voters and len(others) > voters // 2 and self._has_settled() else None
+
+    def _left_behind(self) -> set[str]:
+        """Members that were away until all whom they know had left: see docs/members.md."""
+        kept = {name: find_identity(self._cluster.data_path(name)) for name in self._ids}
+        known = {name: {each.id for each in it.members} for name, it in kept.items() if it}
+        known.pop(self._serving(), None)
+        while True:
+            in_touch = {id_ for name, id_ in self._ids.items() if name not in known}
+            lost = {name: ids for name, ids in known.items() if ids.isdisjoint(in_touch)}
+            if lost == known:
+                return set(lost)
+            known = lost
 
     def _has_settled(self) -> bool:
         """Until values are coded anew, they need the members of before."""

@@ -252,6 +252,19 @@ async def test_wrong_hellos_are_told_why(cluster: Cluster, hello: bytes, answer:
     assert answer in frames[0].header
 
 
+@pytest.mark.parametrize("is_alone", [True, False])
+async def test_only_one_without_peers_is_told_that_it_may_be_left_behind(
+    cluster: Cluster, caplog: pytest.LogCaptureFixture, is_alone: bool
+) -> None:
+    first = await cluster.add(Node(0, free_ports(2))) if is_alone else (await cluster.start(2))[0]
+    reader, writer = await asyncio.open_connection("127.0.0.1", int(first.mesh._listen[0][2]))
+    writer.writelines(encode(Self(CLUSTER, 1, (0xA1, 0xFF)).hello(0)))
+    assert b"begin anew" not in await asyncio.wait_for(reader.read(), 5)
+    await hang_up(writer)
+    (line,) = [line for line in caplog.messages if "member ff, which is no peer here" in line]
+    assert ("begin anew" in line) == is_alone
+
+
 async def test_a_strangers_garbage_disturbs_nobody(cluster: Cluster) -> None:
     first, second = await cluster.start(2)
     port = int(second.mesh._listen[0][2])
