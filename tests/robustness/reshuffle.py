@@ -49,7 +49,9 @@ class Operator:
         steps = (self._add, self._remove, self._promote, self._stop, self._start, self._wipe)
         self._draw.choices(steps, (5, 4, 3, 3, 3, 1))[0]()
         self._write()
-        self._check_list(self._serving())
+        serving = self._serving()
+        self._check_list(serving)
+        self._bring_back(serving)
         time.sleep(self._draw.choice((0, 0, 0.2, 1.0)))
 
     def finish(self) -> None:
@@ -57,10 +59,7 @@ class Operator:
         cluster = self._cluster
         while self._away:
             self._start()
-        for name in self._left_behind():
-            self._say(f"{name} begins anew")
-            cluster.kill(name)
-            cluster.begin_anew(name)
+        self._bring_back(self._serving())
         while self._learners:
             wait_until(lambda: self._promote() is not False, "a promotion")
         voters = (len(cluster.names) - 1) // 2 * 2 + 1
@@ -151,11 +150,18 @@ class Operator:
         voters = cluster.figure(others[0], "racos_voters")
         return name if voters and len(others) > voters // 2 and self._has_settled() else None
 
-    def _left_behind(self) -> set[str]:
-        """Members that were away until all whom they know had left: see docs/members.md."""
+    def _bring_back(self, serving: str) -> None:
+        """As docs/members.md says."""
+        for name in sorted(self._left_behind(serving) - self._away):
+            self._say(f"{name} begins anew")
+            self._cluster.kill(name)
+            self._cluster.begin_anew(name)
+
+    def _left_behind(self, serving: str) -> set[str]:
+        """Members that were away until all whom they know had left."""
         kept = {name: find_identity(self._cluster.data_path(name)) for name in self._ids}
         known = {name: {each.id for each in it.members} for name, it in kept.items() if it}
-        known.pop(self._serving(), None)
+        known.pop(serving, None)
         while True:
             in_touch = {id_ for name, id_ in self._ids.items() if name not in known}
             lost = {name: ids for name, ids in known.items() if ids.isdisjoint(in_touch)}
