@@ -347,18 +347,24 @@ def test_values_that_are_coded_anew(disks):
     assert not disks.waits
 
 
-def test_a_member_without_a_vote_is_told_as_soon_as_the_disk_has_answered(disks):
+def fourth_lacks_a_put(disks):
+    """It has no vote, and has all before that put. Returns its id, too."""
     cluster = growing(disks)
-    fourth = cluster.add(1)
-
-    def revision(id_):
-        return cluster.driver(id_).store.revision
-
-    disks.run(cluster, lambda: revision(fourth) == revision(1))
+    fourth, driver = cluster.add(1), cluster.driver(1)
+    disks.run(cluster, lambda: cluster.driver(fourth).store.revision == driver.store.revision)
     cluster.run(0.5)
     disks.work()
     disks.waits = 0
     cluster.do(1, Put(b"new", value(0)))
+    return cluster, fourth
+
+
+def test_a_member_without_a_vote_is_told_as_soon_as_the_disk_has_answered(disks):
+    cluster, fourth = fourth_lacks_a_put(disks)
+
+    def revision(id_):
+        return cluster.driver(id_).store.revision
+
     cluster.run(0.3)
     assert revision(fourth) < revision(1)
     disks.work()
@@ -368,12 +374,8 @@ def test_a_member_without_a_vote_is_told_as_soon_as_the_disk_has_answered(disks)
 
 
 def test_if_it_has_come_further_meanwhile_it_still_waits_for_what_comes_next(disks):
-    cluster = growing(disks)
-    fourth, driver = cluster.add(1), cluster.driver(1)
-    disks.run(cluster, lambda: cluster.driver(fourth).store.revision == driver.store.revision)
-    cluster.run(0.5)
-    disks.work()
-    cluster.do(1, Put(b"new", value(0)))
+    cluster, _ = fourth_lacks_a_put(disks)
+    driver = cluster.driver(1)
     for position in (driver.catalog.past.ones[-1], driver.frontier):
         driver.on_frame(3, *wire.encode([Ask(position)]))
     assert disks.work() == 1
@@ -381,12 +383,8 @@ def test_if_it_has_come_further_meanwhile_it_still_waits_for_what_comes_next(dis
 
 
 def test_one_that_is_no_guest_any_more_by_then_is_told_nothing(disks):
-    cluster = growing(disks)
-    fourth, driver = cluster.add(1), cluster.driver(1)
-    disks.run(cluster, lambda: cluster.driver(fourth).store.revision == driver.store.revision)
-    cluster.run(0.5)
-    disks.work()
-    cluster.do(1, Put(b"new", value(0)))
+    cluster, _ = fourth_lacks_a_put(disks)
+    driver = cluster.driver(1)
     driver.on_frame(3, *wire.encode([Ask(driver.catalog.past.ones[-1])]))
     driver.guests.down(3)
     assert disks.work() == 1
