@@ -9,8 +9,10 @@ import random
 import pytest
 
 from racos.mvcc.command import Compact, Put
+from racos.node.fragments.healer import Healing
 from racos.node.integrity.scrubber import STEP_BYTES, Scrubbing, ScrubStatistics
 from racos.node.log.catalog import GRACE_SECONDS
+from racos.node.log.cleaner import Space
 from racos.storage.log import Place, Scan
 from racos.storage.memdisk import MemFile
 from racos.storage.segment import segment_name
@@ -102,6 +104,35 @@ def test_every_damaged_fragment_is_dropped_and_healed() -> None:
     driver.values.cache.bytes_max = 0
     for number in range(KEYS):
         assert cluster.value(2, b"k%d" % number) == value(number)
+
+
+def test_a_fragment_is_checked_though_its_descriptor_has_moved_to_another_segment() -> None:
+    cluster = filled()
+    catalog = cluster.driver(1).catalog
+    position, _, fragment = catalog.held_places()[0]
+    flip(cluster, 1, segment_name(fragment.segment), catalog.descriptor_place(position).offset)
+    passes(cluster, 1)
+    assert catalog.descriptor_place(position).segment > fragment.segment
+    assert not figures(cluster, 1).dropped_fragments
+    flip(cluster, 1, segment_name(fragment.segment), fragment.offset)
+    passes(cluster, 1)
+    assert figures(cluster, 1).dropped_fragments == 1
+
+
+def test_a_descriptor_is_repaired_though_the_member_has_no_fragment_of_it_yet() -> None:
+    cluster = filled()
+    cluster.crash(1)
+    cluster.do(0, Put(b"missed", value(0)))
+    position = cluster.driver(0).catalog.past.ones[-1]
+    idle = {"healing": Healing(batches=0), "space": Space(live_share_max=0)}  # they read it too
+    cluster.options = cluster.options._replace(**idle)
+    catalog = cluster.start(1).catalog
+    passes(cluster, 1)
+    assert not catalog.held(position)
+    place = catalog.descriptor_place(position)
+    flip(cluster, 1, segment_name(place.segment), place.offset)
+    passes(cluster, 1)
+    assert catalog.descriptor(position) == cluster.driver(0).catalog.descriptor(position)
 
 
 def test_damage_behind_a_damaged_head_is_found_by_what_the_index_names() -> None:
