@@ -22,12 +22,13 @@ from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.transport.asking import ask
 from racos.transport.frame import FrameError
-from racos.transport.handshake import Refused
+from racos.transport.handshake import Refused, parse_url
 
-__all__ = ["answer", "join"]
+__all__ = ["answer", "ask_caller", "join"]
 
 JOIN_SECONDS = 10.0  # for the others to answer, and to hear that this member was added
 RETRY_SECONDS = 0.3
+_URLS_MAX = 4  # of a caller that are tried
 
 _OLD = "does not speak the peer protocol"  # says a member of an earlier version
 
@@ -109,18 +110,33 @@ async def _ask_all(
     urls: Iterable[str], config: NodeConfig, tls: Credentials | None
 ) -> tuple[list[_Told], list[str]]:
     """The answers, and why there are no more."""
-    outcomes = await asyncio.gather(*[_ask(url, config, tls) for url in urls])
+    hint = f": etcdctl member add {config.name} comes first"
+    outcomes = await asyncio.gather(*[_ask(url, config, tls, hint) for url in urls])
     told = [each for each in outcomes if isinstance(each, _Told)]
     return told, [each for each in outcomes if isinstance(each, str)]
 
 
-async def _ask(url: str, config: NodeConfig, tls: Credentials | None) -> _Told | str:
+async def ask_caller(
+    config: NodeConfig, tls: Credentials | None, urls: Sequence[str]
+) -> stored.Identity | str:
+    """What the member that is reached there knows of this one and the others, or why it does not
+    tell. With TLS nothing is asked without."""
+    told: _Told | str = "it names no URL with https" if tls else "it names no URL with http"
+    for url in [url for url in urls if parse_url(url).is_secure == (tls is not None)][:_URLS_MAX]:
+        told = await _ask(url, config, tls)
+        if isinstance(told, _Told):
+            return told.identity
+    return str(told)
+
+
+async def _ask(
+    url: str, config: NodeConfig, tls: Credentials | None, hint: str = ""
+) -> _Told | str:
     own = config.initial_advertise_peer_urls
     try:
         return _read(await ask(url, own, tls), config)
     except Refused as error:
-        hint = "" if _OLD in str(error) else f": etcdctl member add {config.name} comes first"
-        return f"{url} says: {error}{hint}"
+        return f"{url} says: {error}{'' if _OLD in str(error) else hint}"
     except (TlsError, FrameError) as error:
         return f"{url} {error}"
     except OSError as error:

@@ -70,12 +70,13 @@ from racos.node.fragments.healer import Healing
 from racos.node.fragments.order import Done, ManyReaders
 from racos.node.fragments.placement import Placement, placement
 from racos.node.fragments.values import PARCEL_VALUE_BYTES_MAX
+from racos.node.growth.guides import Guides, Own
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
 from racos.node.integrity.comparison import Comparing
 from racos.node.integrity.scrubber import Scrubbing
 from racos.node.integrity.witness import PROGRESS_MARK, Progress, Witness
-from racos.node.joining import answer
+from racos.node.joining import answer, ask_caller
 from racos.node.log.checkpoint import Flushes
 from racos.node.log.cleaner import Space
 from racos.node.monitoring import statistics
@@ -89,7 +90,9 @@ from racos.node.requests.leases import BarrierReply
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import (
     Identity,
+    Member,
     follow,
+    lives_in,
     moved,
     new_member_id,
     remember,
@@ -102,8 +105,9 @@ from racos.storage.identity import DirectoryLock, IdentityError
 from racos.storage.index import Index
 from racos.storage.log import Damaged, GroupCommit, LogError
 from racos.storage.record import SEGMENT_HEADER_BYTES
+from racos.tls.credentials import Credentials
 from racos.transport.frame import FRAME_BYTES_MAX, LENGTH_MAX
-from racos.transport.tcp import Mesh
+from racos.transport.tcp import Mesh, PeerStatistics
 
 T = TypeVar("T")
 
@@ -166,7 +170,11 @@ class Node:
             remember(config.data_dir, identity, config.k)
             self.flusher = LogFlusher(self._loop, self._flushed, self._fail)
             self._reader = DiskReader(self._loop)
-            self.mesh = self._make_mesh()
+            urls, years = config.listen_peer_urls, config.self_signed_years
+            tls = open_credentials(config.peer_tls, "peers", urls, years)
+            self._guides = Guides(self._own, partial(ask_caller, config, tls))
+            self._guiding: list[Member] = []  # the mesh has them behind the members
+            self.mesh = self._make_mesh(tls)
             self.driver = self._start_driver()
             self._data.note_started()
             self._witness = self._make_witness()
@@ -182,7 +190,7 @@ class Node:
             self._lock.close()
             raise
 
-    def _make_mesh(self) -> Mesh:
+    def _make_mesh(self, tls: Credentials | None) -> Mesh:
         identity = self.identity
         # One frame may have all own batches, as after a broken connection; and the digests of coded
         # values make a batch larger than its requests.
@@ -203,6 +211,7 @@ class Node:
             on_urls=self._on_urls,
             on_removed=self._leave,
             on_question=self._answer,
+            on_stranger=lambda id_, urls: self._guides.called(id_, urls, self._loop.time()),
             advertise=identity.members[identity.lane].peer_urls,
             window=ROUNDS_MAX,
             data_fragments=self._flagged_fragments,
@@ -210,12 +219,7 @@ class Node:
             on_origin=self._take_origin,
             queue_bytes_max=min(room, LENGTH_MAX),
             frame_bytes_max=room,
-            tls=open_credentials(
-                self.config.peer_tls,
-                "peers",
-                self.config.listen_peer_urls,
-                self.config.self_signed_years,
-            ),
+            tls=tls,
         )
 
     def _make_witness(self) -> Witness:
@@ -305,6 +309,7 @@ class Node:
     async def __aexit__(self, *_: object) -> None:
         self.stop()
         await self.mesh.close()
+        self._guides.close()
         self.flusher.close()
         self._reader.close()
         self._data.close_index()
@@ -595,6 +600,7 @@ class Node:
     def _begin_anew(self) -> None:
         """Go on with the state that was taken from another replica, as after a restart. What waits
         here ends with an unknown outcome, and what the log queues was promised to nobody."""
+        self._talk_to_guides([])
         old, staged = self.driver, self.driver.staged
         assert isinstance(staged, Index)
         old.leave()
@@ -606,6 +612,7 @@ class Node:
 
     def _begin_generation(self) -> None:
         """Go on with another number of voters, on the same log and index."""
+        self._talk_to_guides([])
         old, before, index = self.driver, self.identity, self._data.index
         assert index is not None
         self.identity = follow(before, old.store.members.members)
@@ -651,7 +658,9 @@ class Node:
         if now >= self._names_at:
             self._names_at = now + NAMES_SECONDS
             self._tell_name(now)
-            self._keep_client_urls()
+            self._keep_greetings()
+        if self._guides.callers:
+            self._follow_guides(now)
         self._witness.tick(now, self.mesh.send_to_member)
         if self._data.inspection is not None:
             self._data.inspection.tick(now, self.driver.catalog.reading)
@@ -697,7 +706,8 @@ class Node:
         self._schedule()
 
     def _on_urls(self, lane: int, urls: tuple[str, ...]) -> None:
-        self.identity = moved(self.config.data_dir, self.identity, lane, urls)
+        if lane < len(self.identity.members):
+            self.identity = moved(self.config.data_dir, self.identity, lane, urls)
 
     def _on_testimony(self, member_id: int, said: bytes) -> bool:
         lacking = self._witness.lacking(member_id, said)
@@ -706,18 +716,34 @@ class Node:
             self._fail(self._data.mark_as_copy(proof))
         return not lacking
 
-    def _keep_client_urls(self) -> None:
+    def _keep_greetings(self) -> None:
+        """What the members say of themselves, and is needed while they are away."""
         if self._stopped:
             return  # the directory may be another's by now
+        folder, members = self.config.data_dir, self.identity.members
         for lane in self.mesh.up():
-            urls = self.client_urls(lane)
-            self.identity = serves_at(self.config.data_dir, self.identity, lane, urls)
+            hello = self.driver.hellos.get(lane)
+            if hello is not None and lane < len(members):
+                self.identity = serves_at(folder, self.identity, lane, hello.client_urls)
+                if hello.member_id == members[lane].id:
+                    self.identity = lives_in(folder, self.identity, lane, hello.directory)
+
+    def _peer(self, lane: int) -> Member:
+        """Whom the mesh has under that number."""
+        members = self.identity.members
+        return members[lane] if lane < len(members) else self._guiding[lane - len(members)]
+
+    def peer_statistics(self) -> list[tuple[Member, PeerStatistics]]:
+        """Of the other members, and of places where nobody is."""
+        members = self.identity.members
+        peers = self.mesh.statistics().peers
+        return [(members[peer.lane], peer) for peer in peers if peer.lane < len(members)]
 
     def _on_frame(self, lane: int, header: bytes, blobs: Sequence[Buffer]) -> None:
         if self._stopped:
             return
         if header[:2] == PROGRESS_MARK:
-            self._witness.hear(self.identity.members[lane].id, header)
+            self._witness.hear(self._peer(lane).id, header)
             return
         if self._rests and self.driver.is_late:
             # What comes is to be heard at its time. All that rest say their signs of life together
@@ -741,8 +767,9 @@ class Node:
             return
         if self.driver.succession.is_closing:
             return  # the next driver will know them
+        self._talk_to_guides([])
         table = self.driver.store.members.members
-        old, self.identity = self.identity, follow(self.identity, table)
+        old, self.identity = self.identity, follow(self.identity, table, self.driver.generation)
         if self.driver.is_removed:
             self._leave()
             return
@@ -767,6 +794,29 @@ class Node:
             if before[:3] != member[:3]:
                 log.info("member.changed lane=%d id=%x urls=%s", lane, member.id, member.peer_urls)
                 self.mesh.occupy(lane, member.id, member.peer_urls)
+
+    def _own(self) -> Own:
+        vow = self._data.vow.written
+        # Not one whose flags found a cluster: that may be meant as a new one.
+        belongs = self.identity.changes > 0 or not (vow.fresh or vow.kept)
+        return Own(self.identity, vow.nonce, belongs and not self.driver.applier.position)
+
+    def _follow_guides(self, now: float) -> None:
+        if not self._stopped:
+            connected = [self._peer(lane).id for lane in self.mesh.up()]
+            removed = self.driver.store.members.members.removed
+            self._talk_to_guides(self._guides.wanted(removed, connected, now))
+
+    def _talk_to_guides(self, guides: list[Member]) -> None:
+        """These and no others. Whoever numbers the peers anew does so without any: they are back
+        with the next tick."""
+        if guides == self._guiding:
+            return
+        identity, self._guiding = self.identity, guides
+        peers = [(each.id, each.peer_urls) for each in (*identity.members, *guides)]
+        self.mesh.arrange(identity.lane, peers)
+        for lane in [lane for lane in self.driver.hellos if lane >= len(identity.members)]:
+            del self.driver.hellos[lane]
 
     def _flagged_fragments(self) -> int:
         """k, as long as it rests on the flags; in later generations it is part of the state."""

@@ -343,7 +343,7 @@ class _Run:
 
     def _facts(self) -> Facts:
         store = self._state.store
-        members = [MemberFacts(*member) for member in self._base.identity.members if member.id]
+        members = [MemberFacts(*each[:4]) for each in self._base.identity.members if each.id]
         return Facts(
             compact_revision=store.compact_revision,
             leases=[(lease.id, lease.ttl) for lease in store.leases],

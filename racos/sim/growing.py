@@ -3,7 +3,8 @@
 There are `options.nodes` machines. One of them, or three, found the cluster; the others join it and
 leave it again, while everything else may fail. Each machine numbers its peers by the table of
 members that it knows, as processes do, and goes from one generation of the agreement to the next
-when it has come as far (racos.core.generations).
+when it has come as far (racos.core.generations). One that is called by a member of which it has not
+heard takes that one for a guide (racos.node.growth.guides).
 
 Where disks rot or are lost, that is on one member at a time. There are three votes at least then,
 and nobody leaves unless the others can do without that disk as well.
@@ -20,6 +21,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from itertools import permutations
 from pathlib import Path
 from struct import Struct
 from typing import Any, cast
@@ -39,6 +41,7 @@ from racos.mvcc.members.commands import (
 from racos.mvcc.members.errors import MemberError, MemberExists, MemberNotFound
 from racos.mvcc.members.table import Members
 from racos.node.driver import Driver
+from racos.node.growth.guests import PEERS_MAX
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
 from racos.node.requests import batch_codec as batches
@@ -59,6 +62,7 @@ CHANGE_SECONDS = 0.5  # mean time between two wishes to change the members
 ANSWER_SECONDS = 1.0  # after which somebody else is asked
 STABLE_SECONDS = 40.0  # after the heal, until nothing is under way
 _LOOK_SECONDS = 0.05
+_GUIDE_CHANCE = 0.1  # at each look: sooner than in a process, so that it meets more of the rest
 # The members between which a frame goes: a connection is between members, not between machines.
 _IDS = Struct("<QQ")
 
@@ -68,6 +72,7 @@ class GrowingMachine(Machine):
 
     world: GrowingWorld
     generation = 0  # as somebody told it
+    guides: tuple[int, ...] = ()  # their ids; of this life
 
     def begin(self, world: GrowingWorld, *, is_founder: bool) -> None:
         self.world = world
@@ -78,6 +83,7 @@ class GrowingMachine(Machine):
     def start(self, steps_left: int | None = None) -> None:
         if self.is_away:
             return
+        self.guides = ()
         super().start(steps_left)
         if self.has_refused:  # all members are needed in the end: as `racos recover` does
             self.has_refused = False
@@ -99,21 +105,43 @@ class GrowingMachine(Machine):
         self._is_silent, self.harm = False, ""  # it had nothing to lose
         self.is_away = False
 
+    def knows(self, member_id: int) -> bool:
+        """As a member."""
+        return any(each is not None and each.id == member_id for each in self.known.everyone)
+
+    def _peers(self) -> list[int | None]:
+        return [*[each and each.id for each in self.known.everyone], *self.guides]
+
     def peer(self, member_id: int) -> int | None:
         """That member's number among the peers here."""
-        for number, occupant in enumerate(self.known.everyone):
-            if occupant is not None and occupant.id == member_id:
-                return number
-        return None
+        peers = self._peers()
+        return peers.index(member_id) if member_id in peers else None
+
+    def may_be_guided_by(self, other: GrowingMachine) -> bool:
+        """Whether that one calls it in vain, and knows more."""
+        return (
+            other.known.changes > self.known.changes
+            and other.knows(self.member_id)
+            and self.peer(other.member_id) is None
+            and other.member_id not in self.known.removed
+            and len(self._peers()) < PEERS_MAX
+        )
+
+    def _dismiss_guides(self, driver: Driver) -> None:
+        """Before the peers get other numbers."""
+        for number in range(len(self.known.everyone), len(self._peers())):
+            driver.on_down(number)
+            driver.hellos.pop(number, None)
+        self.guides = ()
 
     def talks_to(self, lane: int, member_id: int) -> bool:
         del lane
         return self.peer(member_id) is not None
 
     def send(self, lane: int, header: bytes, blobs: Sequence[Buffer] = ()) -> bool:
-        everyone = self.known.everyone
-        occupant = everyone[lane] if lane < len(everyone) else None
-        machine = None if occupant is None else self.world.machine_of(occupant.id)
+        peers = self._peers()
+        member_id = peers[lane] if lane < len(peers) else None
+        machine = None if member_id is None else self.world.machine_of(member_id)
         if machine is None or machine is self:
             return False
         ids = _IDS.pack(self.member_id, machine.member_id)
@@ -156,6 +184,7 @@ class GrowingMachine(Machine):
 
     def _succeed(self, old: Driver) -> None:
         """As `racos.node.node` does: another driver on the same log and index."""
+        self._dismiss_guides(old)
         before, self.known = self.known, old.store.members.members
         peers = {
             number: now
@@ -171,6 +200,7 @@ class GrowingMachine(Machine):
     def _follow_members(self, driver: Driver) -> None:
         members = driver.store.members.members
         if members.changes > self.known.changes and not driver.succession.is_closing:
+            self._dismiss_guides(driver)
             self.known = members
             self.world.renumbered(self)
         if driver.is_removed or self.world.was_dismissed(self):
@@ -185,6 +215,7 @@ class GrowingWorld(World):
 
     def __init__(self, options: Options, *arguments: Any) -> None:
         self._wishes = random.Random(f"growing {options.seed}")
+        self._calls = random.Random(f"guides {options.seed}")
         self._harms = any(map(options.on, ("rot", "wipe", "damage")))
         founders = self._wishes.choice(STURDY_FOUNDERS if self._harms else FOUNDERS)
         self._founders = min(founders, options.nodes)
@@ -240,6 +271,15 @@ class GrowingWorld(World):
         self._say(f"n{machine.lane} knows {[each and each.id for each in machine.known.everyone]}")
         for other in self.machines:
             if other is not machine:
+                self.network.reset(machine.lane, other.lane)
+
+    def _find_guides(self) -> None:
+        running = [each for each in self.machines if each.driver is not None and not each.paused]
+        for machine, other in permutations(running, 2):
+            if machine.may_be_guided_by(other) and self._calls.random() < _GUIDE_CHANCE:
+                self._say(f"n{machine.lane} takes n{other.lane} for a guide")
+                machine.guides += (other.member_id,)
+                self.changes["guides"] += 1
                 self.network.reset(machine.lane, other.lane)
 
     def _are_acquainted(self, one: int, other: int) -> bool:
@@ -335,7 +375,7 @@ class GrowingWorld(World):
             known = [
                 machine
                 for machine in self.machines
-                if machine.driver is not None and machine.peer(command.id) is not None
+                if machine.driver is not None and machine.knows(command.id)
             ]
             if not known:  # nobody has applied it yet who could tell
                 self.events.after(_LOOK_SECONDS, self.answered, joining, command, error)
@@ -390,40 +430,9 @@ class GrowingWorld(World):
                 machine.clock.set_rate(1.0)
                 if machine.paused:
                     machine.resume()
-                if self._is_lonely(machine):
-                    self._say(f"n{machine.lane} begins on an empty disk, and is told who is there")
-                    machine.kill(power=False, why="knows nobody")
-                    told = max(self._acquaintances(machine), key=lambda each: each.known.changes)
-                    machine.join(machine.member_id, told)
-                    machine.start()
             self._run_until(self.events.now + 0.1)
         voters = [each.id for each in self.newest().positions if each is not None]
         return tuple(each.lane for each in self.machines if each.member_id in voters)
-
-    def _acquaintances(self, machine: GrowingMachine) -> list[GrowingMachine]:
-        """Who knows it, and runs."""
-        return [
-            other
-            for other in self.machines
-            if other is not machine
-            and other.driver is not None
-            and other.peer(machine.member_id) is not None
-        ]
-
-    def _is_lonely(self, machine: GrowingMachine) -> bool:
-        """Whether all voters have left of whom it knows, and nobody whom it knows can tell it of
-        others. Its operator has to begin anew with it then (docs/members.md)."""
-        others = self._acquaintances(machine)
-        known = [other for other in others if machine.peer(other.member_id) is not None]
-        voters = {each.id for each in machine.known.positions if each}
-        if machine.driver is None or not others:
-            return False
-        # A state is not given up because those who are left are down.
-        if voters <= set(self.newest().removed):
-            return all(other.known.changes <= machine.known.changes for other in known)
-        everyone = {each.id for each in machine.known.everyone if each} - {machine.member_id}
-        are_gone = bool(everyone) and everyone <= set(self.newest().removed)
-        return (machine.is_new or are_gone) and not known
 
     def _is_stable(self) -> bool:
         if self._asked is not None:
@@ -498,6 +507,7 @@ class GrowingWorld(World):
 
     def _look(self) -> None:
         self.events.after(_LOOK_SECONDS, self._look)
+        self._find_guides()
 
 
 class Generational:

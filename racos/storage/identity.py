@@ -47,6 +47,7 @@ class Member(NamedTuple):
     name: str
     peer_urls: tuple[str, ...]
     client_urls: tuple[str, ...] = ()  # as far as it has told them
+    directory: int = 0  # the number of the one that it had last (racos.storage.vow); 0: not known
 
     def as_json(self) -> dict[str, object]:
         fields: dict[str, object] = {
@@ -56,6 +57,8 @@ class Member(NamedTuple):
         }
         if self.client_urls:  # earlier versions pass them over, so they need no version
             fields["client_urls"] = self.client_urls
+        if self.directory:  # likewise
+            fields["directory"] = f"{self.directory:x}"
         return fields
 
     @classmethod
@@ -66,6 +69,7 @@ class Member(NamedTuple):
             str(fields["name"]),
             tuple(map(str, fields["peer_urls"])),
             tuple(map(str, fields.get("client_urls", ()))),
+            _u64(fields.get("directory", "0")),
         )
 
 

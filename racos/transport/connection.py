@@ -25,6 +25,7 @@ from racos.transport.handshake import (
     Joining,
     Refused,
     Self,
+    Stranger,
     answer_to,
     asked_urls,
     check_answer,
@@ -279,6 +280,8 @@ class IncomingEvents(NamedTuple):
     asked: Callable[[tuple[str, ...]], bytes]  # for `racos.transport.asking`
     # With a hello, from one lane to another; whether it and all further frames are passed on.
     passing: Callable[[Incoming, bytes, int, int], bool] = lambda *_: False
+    # One that was refused as it is not known: its id, and where it is reached.
+    stranger: Callable[[int, tuple[str, ...]], None] = lambda *_: None
 
 
 class Incoming(_Connection):
@@ -350,6 +353,8 @@ class Incoming(_Connection):
 
     def _reject(self, error: Exception) -> None:
         host = (self.transport.get_extra_info("peername") or ("unknown",))[0]
+        if isinstance(error, Stranger) and error.urls:
+            self._events.stranger(error.member_id, error.urls)
         if isinstance(error, Refused):
             self._events.refused(str(host), str(error))
             self.transport.writelines(encode(refusal(str(error))))

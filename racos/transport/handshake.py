@@ -10,13 +10,13 @@ from urllib.parse import urlsplit
 __all__ = [
     "HANDSHAKE_BYTES_MAX",
     "PROTOCOL_VERSION",
-    "STRANGER",
     "Address",
     "Joining",
     "OtherCode",
     "Refused",
     "Removed",
     "Self",
+    "Stranger",
     "Unconnected",
     "answer_to",
     "asked_urls",
@@ -42,7 +42,6 @@ _WELCOME = b"WELC"
 _REFUSAL = b"NOPE"
 _QUESTION = b"WHO?"  # of a new member, which has no id yet: and where it is reached
 _ANSWER = b"THEY"
-STRANGER = "which is no peer here"
 _REMOVED = "which was removed from this cluster"
 # The flags with which a member founded its cluster found it once more on an empty directory.
 _ALONE = (
@@ -72,6 +71,15 @@ class Refused(Exception):
 
 class Removed(Refused):
     """The other end knows that this member has left the cluster."""
+
+
+class Stranger(Refused):
+    """The other end names this cluster and this member, and is not known here."""
+
+    def __init__(self, member_id: int, urls: tuple[str, ...], hint: str) -> None:
+        super().__init__(f"is member {member_id:x}, which is no peer here{hint}")
+        self.member_id = member_id
+        self.urls = urls  # where it says that it is reached
 
 
 class OtherCode(Refused):
@@ -145,7 +153,8 @@ class Self(NamedTuple):
             raise Refused(f"is member {sender:x}, {_REMOVED}")
         if not sender or sender not in self.member_ids or sender == self.member_id:
             hint = _ALONE if len(self.member_ids) == 1 else ""
-            raise Refused(f"is member {sender:x}, {STRANGER}{hint}")
+            may_be_new = sender not in (0, self.member_id) and frame[:4] != _ALSO
+            raise Stranger(sender, told_urls(frame) if may_be_new else (), hint)
         if frame[:4] != _ALSO:  # that one needs the token of a connection that was let in
             self._check_origin(_told_origin(frame))
         return self.member_ids.index(sender)

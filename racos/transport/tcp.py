@@ -29,7 +29,6 @@ from racos.transport.connection import (
 from racos.transport.detour import Detour, Ports
 from racos.transport.frame import FRAME_BYTES_MAX, HEAD_BYTES, Buffer, FrameError, encode
 from racos.transport.handshake import (
-    STRANGER,
     Address,
     Joining,
     OtherCode,
@@ -52,10 +51,6 @@ _BACKOFF_SECONDS_MAX = 0.5
 _STABLE_SECONDS = 1.0
 _UNKNOWN_CONNECTIONS_MAX = 64  # accepted, hello not seen yet
 _CLOSE_SECONDS = 1.0
-_LEFT_BEHIND = (
-    ". If all members that this one knows were removed while it was away, it has to begin anew: "
-    "see docs/members.md"
-)
 
 _log = logging.getLogger(__name__)
 
@@ -85,6 +80,7 @@ class Mesh:
         on_urls: Callable[[int, tuple[str, ...]], None] = lambda _lane, _urls: None,
         on_removed: Callable[[], None] = lambda: None,
         on_question: Callable[[tuple[str, ...]], bytes] = lambda _urls: b"",
+        on_stranger: Callable[[int, tuple[str, ...]], None] = lambda _id, _urls: None,
         advertise: Sequence[str] = (),
         window: int = 0,
         data_fragments: Callable[[], int] = lambda: 0,
@@ -101,6 +97,7 @@ class Mesh:
 
         `on_removed`: a peer says that this member has left.
         `on_question(urls)`: what a new member that is reached there has to know; b"" if nobody is.
+        `on_stranger(id, urls)`: one that is no peer here has called, and is reached there.
         `on_origin(origin)`: a peer has one, and this member has none; whether it takes that one.
 
         `queue_bytes_max` bounds what waits for one peer. ValueError for a bad url.
@@ -137,6 +134,7 @@ class Mesh:
         self._on_urls = on_urls
         self._on_removed = on_removed
         self._on_question = on_question
+        self._on_stranger = on_stranger
         self._queue_bytes_max = queue_bytes_max
         self._frame_bytes_max = frame_bytes_max
         self._servers: list[asyncio.Server] = []
@@ -454,6 +452,7 @@ class Mesh:
                 lost=self._incoming_lost,
                 asked=self._on_question,
                 passing=self._incoming_passing,
+                stranger=self._on_stranger,
             ),
             self._frame_bytes_max,
         )
@@ -497,8 +496,7 @@ class Mesh:
 
     def _incoming_refused(self, host: str, reason: str) -> None:
         subject = f"from={host} peer {reason}"
-        hint = _LEFT_BEHIND if reason.endswith(STRANGER) and not self.up() else ""
-        self._notices.tell(logging.WARNING, subject, f"peer.rejected {subject}{hint}")
+        self._notices.tell(logging.WARNING, subject, f"peer.rejected {subject}")
 
     def _incoming_lost(self, incoming: Incoming) -> None:
         self._accepted.discard(incoming)

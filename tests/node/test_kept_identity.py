@@ -15,6 +15,7 @@ from racos.node.settings.identity import (
     Member,
     follow,
     identify,
+    lives_in,
     moved,
     remember,
     serves_at,
@@ -150,6 +151,21 @@ def test_a_place_without_a_member_stays_free(tmp_path: Path) -> None:
     config = read(tmp_path, f"--initial-cluster={INITIAL}")  # which still names who has left
     assert (config.n, config.f) == (3, 1)
     assert [at for at, each in enumerate(identify(config).members) if not each.id] == [lane]
+
+
+def test_a_table_of_a_later_generation_is_kept_as_such_with_as_many_members(tmp_path: Path) -> None:
+    founded = found(tmp_path)
+    remember(tmp_path, follow(founded, table_of(founded, 9, another(founded), None), 2))
+    again = identify(read(tmp_path, ""))
+    assert (again.voters, again.generation) == (3, 2)
+
+
+def test_the_number_of_a_directory_outlasts_a_change_and_a_start(tmp_path: Path) -> None:
+    founded = found(tmp_path)
+    lane = another(founded)
+    met = lives_in(tmp_path, lives_in(tmp_path, founded, lane, 2**63 - 1), lane, 0)
+    remember(tmp_path, follow(met, table_of(founded, 1, 3 - lane - founded.lane, None)))
+    assert identify(read(tmp_path, "")).members[lane].directory == 2**63 - 1
 
 
 def test_an_address_is_the_last_one_told(tmp_path: Path) -> None:

@@ -17,7 +17,6 @@ import grpc
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
-from racos.storage.identity import find_identity
 from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
@@ -49,9 +48,7 @@ class Operator:
         steps = (self._add, self._remove, self._promote, self._stop, self._start, self._wipe)
         self._draw.choices(steps, (5, 4, 3, 3, 3, 1))[0]()
         self._write()
-        serving = self._serving()
-        self._check_list(serving)
-        self._bring_back(serving)
+        self._check_list(self._serving())
         time.sleep(self._draw.choice((0, 0, 0.2, 1.0)))
 
     def finish(self) -> None:
@@ -59,7 +56,6 @@ class Operator:
         cluster = self._cluster
         while self._away:
             self._start()
-        self._bring_back(self._serving())
         while self._learners:
             wait_until(lambda: self._promote() is not False, "a promotion")
         voters = (len(cluster.names) - 1) // 2 * 2 + 1
@@ -149,25 +145,6 @@ class Operator:
             return None
         voters = cluster.figure(others[0], "racos_voters")
         return name if voters and len(others) > voters // 2 and self._has_settled() else None
-
-    def _bring_back(self, serving: str) -> None:
-        """As docs/members.md says."""
-        for name in sorted(self._left_behind(serving) - self._away):
-            self._say(f"{name} begins anew")
-            self._cluster.kill(name)
-            self._cluster.begin_anew(name)
-
-    def _left_behind(self, serving: str) -> set[str]:
-        """Members that were away until all whom they know had left."""
-        kept = {name: find_identity(self._cluster.data_path(name)) for name in self._ids}
-        known = {name: {each.id for each in it.members} for name, it in kept.items() if it}
-        known.pop(serving, None)
-        while True:
-            in_touch = {id_ for name, id_ in self._ids.items() if name not in known}
-            lost = {name: ids for name, ids in known.items() if ids.isdisjoint(in_touch)}
-            if lost == known:
-                return set(lost)
-            known = lost
 
     def _has_settled(self) -> bool:
         """Until values are coded anew, they need the members of before."""

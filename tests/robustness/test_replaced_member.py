@@ -1,5 +1,5 @@
 """A dead member is replaced under load by one with another name, directory and address; then
-another one dies. And all are replaced but one that is away."""
+another one dies."""
 
 from __future__ import annotations
 
@@ -11,11 +11,9 @@ from dataclasses import replace
 
 import pytest
 
-from cluster import members
 from cluster.find import find_program
 from cluster.spec import NodeSpec, free_ports
 from cluster.supervisor import LocalCluster
-from tests.mqtt.processes import wait_until
 from tests.robustness.client import Client
 from tests.robustness.faults import kill, restart
 from tests.robustness.history import Operation, Outcome
@@ -95,21 +93,3 @@ async def test_a_member_is_replaced_under_load_and_another_dies(three: LocalClus
     events = await assert_sound(three, operations)
     print(f"{len(events)} events, longest gap {gap:.0f} ms")
     assert_time(gap, GAP_MS_MAX, "longest gap, ms")
-
-
-async def test_one_that_was_away_while_all_others_were_replaced(three: LocalCluster) -> None:
-    operations: list[Operation] = []
-    async with Load(endpoints(three), operations=operations) as load:
-        await load.more_puts(30, three.names, PATIENCE)
-    await kill(three, ("n3",))
-    await asyncio.to_thread(members.add, three, 2, PATIENCE)
-    for name in ("n1", "n2"):
-        await asyncio.to_thread(members.remove, three, name, PATIENCE)
-    three.start("n3")
-    told = "were removed while it was away, it has to begin anew"
-    await asyncio.to_thread(wait_until, lambda: told in three.log_path("n3").read_text(), "a hint")
-    assert not three.is_ready("n3")
-    three.kill("n3")
-    three.begin_anew("n3")
-    await asyncio.to_thread(wait_until, lambda: three.is_ready("n3"), "n3 serves")
-    await assert_sound(three, operations)

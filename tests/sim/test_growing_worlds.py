@@ -33,6 +33,7 @@ def test_members_come_and_go_and_every_promise_holds() -> None:
         counts.update(outcome.counts)
     assert counts["members added"] > 3
     assert counts["generations"] > 3
+    assert counts["guides"]
 
 
 @pytest.mark.slow

@@ -36,6 +36,7 @@ class Node:
         urls = [f"{scheme}://127.0.0.1:{port}" for port in ports]
         self.frames: list[tuple[int, bytes, list[bytes]]] = []
         self.events: list[tuple[str, int]] = []
+        self.strangers: list[tuple[int, tuple[str, ...]]] = []
         self.changed = asyncio.Event()
         cluster_id = options.pop("cluster_id", CLUSTER)
         self.mesh = Mesh(
@@ -47,6 +48,7 @@ class Node:
             on_frame=self.on_frame,
             on_up=lambda other: self.note("up", other),
             on_down=lambda other: self.note("down", other),
+            on_stranger=lambda id_, urls: self.strangers.append((id_, urls)),
             **options,
         )
 
@@ -252,17 +254,29 @@ async def test_wrong_hellos_are_told_why(cluster: Cluster, hello: bytes, answer:
     assert answer in frames[0].header
 
 
-@pytest.mark.parametrize("is_alone", [True, False])
-async def test_only_one_without_peers_is_told_that_it_may_be_left_behind(
-    cluster: Cluster, caplog: pytest.LogCaptureFixture, is_alone: bool
+@pytest.mark.parametrize(
+    ("caller", "is_reported"),
+    [
+        (Self(CLUSTER, 1, (0xA1, 0xFF), urls=("http://127.0.0.1:9",)), True),
+        (Self(CLUSTER, 1, (0xA1, 0xFF)), False),  # it says nowhere
+        (Self(CLUSTER, 1, (0xA1, 0), urls=("http://127.0.0.1:9",)), False),
+        (Self(CLUSTER, 1, (0xA1, 0xA1), urls=("http://127.0.0.1:9",)), False),
+        (Self(CLUSTER, 1, (0xA7, 0xFF), urls=("http://127.0.0.1:9",)), False),  # for another one
+        (Self(CLUSTER + 1, 1, (0xA1, 0xFF), urls=("http://127.0.0.1:9",)), False),
+        (Self(CLUSTER, 1, (0xA1, 0xEE), urls=("http://127.0.0.1:9",)), False),  # it was removed
+    ],
+)
+async def test_a_caller_that_may_be_a_new_member_is_refused_and_reported(
+    cluster: Cluster, caller: Self, is_reported: bool
 ) -> None:
-    first = await cluster.add(Node(0, free_ports(2))) if is_alone else (await cluster.start(2))[0]
-    reader, writer = await asyncio.open_connection("127.0.0.1", int(first.mesh._listen[0][2]))
-    writer.writelines(encode(Self(CLUSTER, 1, (0xA1, 0xFF)).hello(0)))
-    assert b"begin anew" not in await asyncio.wait_for(reader.read(), 5)
+    ports = free_ports(2)
+    first = await cluster.add(Node(0, ports))
+    first.mesh.dismiss([0xEE])
+    reader, writer = await asyncio.open_connection("127.0.0.1", ports[0])
+    writer.writelines(encode(caller.hello(0)))
+    assert b"NOPE" in await asyncio.wait_for(reader.read(), 5)
     await hang_up(writer)
-    (line,) = [line for line in caplog.messages if "member ff, which is no peer here" in line]
-    assert ("begin anew" in line) == is_alone
+    assert first.strangers == [(0xFF, caller.urls)] * is_reported
 
 
 async def test_a_strangers_garbage_disturbs_nobody(cluster: Cluster) -> None:

@@ -206,8 +206,8 @@ class EtcdCollector(Collector):
             "Round-Trip-Time histogram between peers",
             labels=["To"],
         )
-        for peer in self._node.mesh.statistics().peers:
-            remote = f"{self._node.identity.members[peer.lane].id:x}"
+        for member, peer in self._node.peer_statistics():
+            remote = f"{member.id:x}"
             active.add_metric([own, remote], peer.up)
             lost.add_metric([own, remote], peer.losses)
             for name, value in (

@@ -72,8 +72,7 @@ class NodeCollector(Collector):
             labels=["member"],
         )
         unsteady_lanes = self._node.driver.replica.peers.unsteady
-        for peer in self._node.mesh.statistics().peers:
-            member = self._node.identity.members[peer.lane]
+        for member, peer in self._node.peer_statistics():
             if member.id:
                 lost.add_metric([member.name], peer.lacks_network)
                 detour.add_metric([member.name], peer.by_detour)

@@ -36,6 +36,7 @@ __all__ = [
     "coin_secret",
     "follow",
     "identify",
+    "lives_in",
     "member_id",
     "moved",
     "new_member_id",
@@ -140,12 +141,15 @@ def identify(config: NodeConfig) -> Identity:
         secret = kept.coin_secret or coin_secret(cluster, token)
         since = kept.changes, kept.voters, kept.generation, kept.origin
     told = {} if kept is None else {member.id: member.client_urls for member in kept.members}
+    others = [] if kept is None else [each for each in kept.members if each.id != kept.member_id]
+    numbers = {member.id: member.directory for member in others}
     members = [
         Member(
             id=id_,
             name=name,
             peer_urls=tuple(sorted(urls)) if kept is None else urls,
             client_urls=config.advertise_client_urls if name == config.name else told.get(id_, ()),
+            directory=numbers.get(id_, 0),
         )
         for id_, (name, urls) in zip(ids, config.initial_cluster, strict=True)
     ]
@@ -195,6 +199,14 @@ def serves_at(directory: Path, identity: Identity, lane: int, urls: tuple[str, .
     return _with(directory, identity, lane, identity.members[lane]._replace(client_urls=urls))
 
 
+def lives_in(directory: Path, identity: Identity, lane: int, number: int) -> Identity:
+    """A member says the number of its directory. That is kept for the members that are added while
+    it is away: see `racos.node.growth.guides`."""
+    if number in (0, identity.members[lane].directory):
+        return identity
+    return _with(directory, identity, lane, identity.members[lane]._replace(directory=number))
+
+
 def _with(directory: Path, identity: Identity, lane: int, member: Member) -> Identity:
     members = list(identity.members)
     members[lane] = member
@@ -206,9 +218,9 @@ def _with(directory: Path, identity: Identity, lane: int, member: Member) -> Ide
     return identity
 
 
-def follow(identity: Identity, table: Table) -> Identity:
-    """The members as a newer table has them. Where one is reached it may have said itself since the
-    table was told."""
+def follow(identity: Identity, table: Table, generation: int = 0) -> Identity:
+    """The members as a newer table has them, which is of that generation. Where one is reached it
+    may have said itself since the table was told."""
     members = []
     before = {member.id: member for member in identity.members}
     for occupant in table.everyone:
@@ -220,16 +232,18 @@ def follow(identity: Identity, table: Table) -> Identity:
         if known is not None:
             urls = urls if since > identity.changes else known.peer_urls
             name = known.name if id_ == identity.member_id else name or known.name
-        members.append(Member(id_, name, urls, () if known is None else known.client_urls))
+        members.append((known or Member(id_, "", ()))._replace(name=name, peer_urls=urls))
     ids = [member.id for member in members]
     lane = ids.index(identity.member_id) if identity.member_id in ids else identity.lane
     count = len(table.positions)
-    voters = 0 if count == len(members) == len(identity.members) else count
+    # A state from another may have as many as before, though there were more or fewer meanwhile.
+    is_as_ever = count == len(members) == len(identity.members) and not generation
     return identity._replace(
         members=tuple(members),
         changes=table.changes,
         lane=lane,
-        voters=max(voters, count if identity.voters else 0),
+        voters=0 if is_as_ever and not identity.voters else count,
+        generation=max(identity.generation, generation),
     )
 
 
