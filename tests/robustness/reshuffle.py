@@ -17,6 +17,7 @@ import grpc
 from cluster.supervisor import LocalCluster, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb import rpc_pb2_grpc
+from racos.storage.identity import read_identity
 from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.conftest import assert_healthy
@@ -40,6 +41,7 @@ class Operator:
         self._draw = random.Random(seed)
         self._ids = {member.name: member.ID for member in self._members(cluster.names[0])}
         self._away: set[str] = set()
+        self._forgotten = ""  # a member that is down, and that no step starts or removes
         self._learners: set[str] = set()  # added as such, and not promoted yet
         self._written: dict[bytes, bytes] = {}
 
@@ -50,6 +52,47 @@ class Operator:
         self._write()
         self._check_list(self._serving())
         time.sleep(self._draw.choice((0, 0, 0.2, 1.0)))
+
+    def forget_one(self) -> None:
+        """It is down until `depend_on_it`."""
+        self._write()
+        self._forgotten = self._draw.choice(self._cluster.names)
+        self._say(f"{self._forgotten} is down for long")
+        self._cluster.kill(self._forgotten)
+
+    def depend_on_it(self) -> None:
+        """So many voters die that the forgotten one is needed, first those whom it knows. Then it
+        is started, and has to serve all that was written."""
+        cluster, name = self._cluster, self._forgotten
+        while self._away:
+            self._start()
+        others = [each for each in self._running() if each not in self._learners]
+        wait_until(lambda: all(map(cluster.is_ready, others)), "the others serve")
+        wait_until(self._is_at_rest, "no change is under way")
+        self._write()
+        known = {each.id for each in read_identity(cluster.data_path(name)).members}
+        voting = [each for each in others if cluster.figure(each, "racos_votes")]
+        voting.sort(key=lambda each: self._ids[each] not in known)
+        needed = int(cluster.figure(voting[0], "racos_voters") or 0) // 2
+        for other in self._running():
+            if other not in voting[-needed:]:
+                self._say(f"kill {other}")
+                cluster.kill(other)
+                self._away.add(other)
+        self._forgotten = ""
+        cluster.start(name)
+        wait_until(lambda: cluster.is_ready(name), f"{name} serves")
+        self._write()
+        wait_until(lambda: self._contents(name) == self._written, f"{name} has all")
+
+    def _is_at_rest(self) -> bool:
+        def figures() -> list[object]:
+            names = ("racos_voters", "racos_votes", "racos_fragments_missing")
+            return [self._cluster.figure(each, name) for each in self._running() for name in names]
+
+        before = figures()
+        time.sleep(1.5)
+        return self._has_settled() and figures() == before and not any(before[2::3])
 
     def finish(self) -> None:
         """With everybody there, all who can have a vote get one, and all have what was written."""
@@ -91,7 +134,7 @@ class Operator:
     def _remove(self) -> None:
         cluster = self._cluster
         name = self._draw.choice(cluster.names)
-        if len(cluster.names) == 1:
+        if len(cluster.names) == 1 or name == self._forgotten:
             return
         self._say(f"remove {name}")
         request = pb.MemberRemoveRequest(ID=self._ids[name])
@@ -128,7 +171,7 @@ class Operator:
             self._away.remove(name)
 
     def _wipe(self) -> None:
-        if not self._away and self._has_settled() and (name := self._spare()):
+        if not (self._away or self._forgotten) and self._has_settled() and (name := self._spare()):
             self._say(f"wipe {name}")
             self._cluster.kill(name)
             if self._cluster.data_path(name).exists():  # it may only just have been started
@@ -141,7 +184,7 @@ class Operator:
         name = self._draw.choice(cluster.names)
         others = [each for each in self._running() if each != name and cluster.is_ready(each)]
         others = [each for each in others if cluster.figure(each, "racos_votes")]
-        if name in self._away or not others:
+        if name not in self._running() or not others:
             return None
         voters = cluster.figure(others[0], "racos_voters")
         return name if voters and len(others) > voters // 2 and self._has_settled() else None
@@ -163,7 +206,7 @@ class Operator:
     # -- calls -------------------------------------------------------------------------------------
 
     def _running(self) -> list[str]:
-        return [name for name in self._cluster.names if name not in self._away]
+        return [name for name in self._cluster.names if name not in (*self._away, self._forgotten)]
 
     def _serving(self, leaving: str = "") -> str:
         """Any member that takes writes; that one only if there is no other."""
