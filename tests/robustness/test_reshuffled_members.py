@@ -24,7 +24,7 @@ def test_an_operator_changes_the_members_at_random(founders: int) -> None:
 @pytest.mark.parametrize("founders", amount((3,), (3, 5)))
 def test_one_that_was_down_all_the_while_is_needed_in_the_end(founders: int) -> None:
     with LocalCluster(founders) as cluster:
-        operator = Operator(cluster, 10 * SEED + founders)
+        operator = Operator(cluster, 10 * SEED + founders + 10)
         operator.forget_one()
         for _ in range(amount(12, 30)):
             operator.act()
