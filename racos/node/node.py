@@ -796,10 +796,7 @@ class Node:
                 self.mesh.occupy(lane, member.id, member.peer_urls)
 
     def _own(self) -> Own:
-        vow = self._data.vow.written
-        # Not one whose flags found a cluster: that may be meant as a new one.
-        belongs = self.identity.changes > 0 or not (vow.fresh or vow.kept)
-        return Own(self.identity, vow.nonce, belongs and not self.driver.applier.position)
+        return Own(self.identity, self._data.vow.written.nonce, not self.driver.applier.position)
 
     def _follow_guides(self, now: float) -> None:
         if not self._stopped:

@@ -4,7 +4,7 @@ There are `options.nodes` machines. One of them, or three, found the cluster; th
 leave it again, while everything else may fail. Each machine numbers its peers by the table of
 members that it knows, as processes do, and goes from one generation of the agreement to the next
 when it has come as far (racos.core.generations). One that is called by a member of which it has not
-heard takes that one for a guide (racos.node.growth.guides).
+heard takes that one for a guide (racos.node.growth.guides); all are of the same cluster here.
 
 Where disks rot or are lost, that is on one member at a time. There are three votes at least then,
 and nobody leaves unless the others can do without that disk as well.

@@ -15,6 +15,7 @@ DIRECTORY = 77
 URLS = ("http://127.0.0.1:9",)
 FOUNDERS = tuple(Member(id_, f"n{id_}", URLS) for id_ in (1, 2, 3))
 OWN = Own(Identity(9, 3, 2, FOUNDERS, b""), DIRECTORY, is_empty=False)
+ADDED = Own(OWN.identity._replace(changes=1), DIRECTORY, is_empty=True)
 CALLERS = range(4, 40)
 
 
@@ -24,21 +25,24 @@ def told(directory: int = DIRECTORY, **changed) -> stored.Identity:
 
 
 @pytest.mark.parametrize(
-    ("answer", "is_empty", "why"),
+    ("answer", "own", "why"),
     [
-        (told(), False, ""),
-        (told(78), False, "does not know this data directory"),
-        (told(0), False, "does not know this data directory"),
-        (told(78), True, ""),
-        (told(cluster_id=8), True, "another cluster"),
-        (told(origin=5), True, "another cluster"),
-        (told(member_id=4), True, "another cluster"),
-        (told(members=told().members[:1]), True, "another cluster"),
-        (told(changes=0), True, "no later change"),
+        (told(), OWN, ""),
+        (told(78), OWN, "does not know this data directory"),
+        (told(0), OWN, "does not know this data directory"),
+        (told(0), ADDED, ""),
+        (told(0), ADDED._replace(is_empty=False), "does not know this data directory"),
+        (told(0), OWN._replace(is_empty=True), "does not know this data directory"),  # a founder
+        (told(78), ADDED, "does not know this data directory"),
+        (told(cluster_id=8), OWN, "another cluster"),
+        (told(origin=5), OWN, "another cluster"),
+        (told(member_id=4), OWN, "another cluster"),
+        (told(members=told().members[:1]), OWN, "another cluster"),
+        (told(changes=1), ADDED, "no later change"),
     ],
 )
-def test_a_guide_is_of_this_very_cluster_and_knows_more(answer, is_empty, why):
-    found = objection(OWN._replace(is_empty=is_empty), 4, answer)
+def test_a_guide_is_of_this_very_cluster_and_knows_more(answer, own, why):
+    found = objection(own, 4, answer)
     assert why in found
     assert bool(found) == bool(why)
 

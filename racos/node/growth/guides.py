@@ -35,7 +35,7 @@ class Own(NamedTuple):
 
     identity: Identity
     directory: int  # its number
-    is_empty: bool  # it belongs to a cluster that is there, and has nothing of it yet
+    is_empty: bool  # nothing is applied here
 
 
 class _Caller(NamedTuple):
@@ -54,7 +54,9 @@ def objection(own: Own, caller: int, told: stored.Identity) -> str:
         return "it is of another cluster"
     if told.changes <= identity.changes:
         return "it knows of no later change of the members"
-    if known[told.member_id].directory != own.directory and not own.is_empty:
+    noted = known[told.member_id].directory
+    was_just_added = own.is_empty and identity.changes and not noted  # nobody has met it yet
+    if noted != own.directory and not was_just_added:
         return "it does not know this data directory: see docs/members.md"
     return ""
 
