@@ -30,7 +30,12 @@ async def write(cluster: LocalCluster, names: Sequence[str], operations: list[Op
 def start(cluster: LocalCluster, *names: str) -> None:
     for name in names:
         cluster.start(name)
-    wait_until(lambda: all(map(cluster.is_ready, names)), f"{names} serve")
+
+    def serves(name: str) -> bool:
+        """Its figures are asked for all the while, as its peers get other numbers."""
+        return cluster.figure(name, "racos_votes") == 1 and cluster.is_ready(name)
+
+    wait_until(lambda: all(map(serves, names)), f"{names} serve")
 
 
 def add(cluster: LocalCluster, running: Sequence[str]) -> list[str]:
