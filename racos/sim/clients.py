@@ -162,10 +162,21 @@ class Client:
         self._lane = self._source.randrange(options.nodes)
         self._revision = 1  # the highest seen
         self._user = user_of(number, options.users)
-        events.after(self._pause(), self.step)
+        self._plans = 0
+        self._plan(self._pause())
 
     def _pause(self) -> float:
         return self._source.expovariate(1 / self.options.think)
+
+    def _plan(self, seconds: float) -> None:
+        """Its next step, in the place of one that was planned before a fellow called for it: where
+        bursts are refused at once, each would else leave more steps than it took."""
+        self._plans += 1
+        self._events.after(seconds, self._step_as_planned, self._plans)
+
+    def _step_as_planned(self, plan: int) -> None:
+        if plan == self._plans:
+            self.step()
 
     def step(self) -> None:
         """Begin the next operation, if the node chosen is up."""
@@ -176,7 +187,7 @@ class Client:
         machine = self._machines[self._lane]
         if machine.driver is None:
             self._lane = self._source.randrange(self.options.nodes)
-            self._events.after(_ELSEWHERE_SECONDS, self.step)
+            self._plan(_ELSEWHERE_SECONDS)
         else:
             self._ask(machine)
 
@@ -287,10 +298,10 @@ class Client:
             self._revision = max(self._revision, answer.revision)
         self.open = None
         if outcome is Outcome.OK:
-            self._events.after(self._pause(), self.step)
+            self._plan(self._pause())
         else:
             self._lane = self._source.randrange(self.options.nodes)
-            self._events.after(_ELSEWHERE_SECONDS, self.step)
+            self._plan(_ELSEWHERE_SECONDS)
 
     # -- reads -----------------------------------------------------------------------------------
 

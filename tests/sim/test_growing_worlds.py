@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from racos.sim.campaign import Failure, run_one
+from racos.sim.clients import Client, Record
+from racos.sim.events import Events
 from racos.sim.options import Options
 
 
@@ -46,3 +49,21 @@ def test_a_disk_goes_bad_meanwhile(fault, seed, seen):
     assert not isinstance(outcome, Failure), outcome.report()
     assert outcome.counts[seen]
     assert outcome.counts["generations"]
+
+
+def test_bursts_that_are_refused_at_once_do_not_multiply() -> None:
+    options = replace(world(0), clients=8, bursts=1.0, reads=0.0)
+    events, record = Events(), Record()
+    learner = SimpleNamespace(lane=0, driver=object())
+
+    def refuse(_action) -> None:
+        assert len(record.calls) < 20_000, "they do"
+        for client in clients:
+            client.lost(0)
+
+    learner.call = refuse
+    clients = [Client(n, options, events, [learner] * 5, record) for n in range(8)]
+    for client in clients:
+        client.fellows = clients
+    events.run(0.5)
+    assert record.calls
