@@ -141,7 +141,7 @@ async def _ask(
         return f"{url} {error}"
     except OSError as error:
         return f"{url} does not answer ({error.strerror or error or 'in time'})"
-    except (ValueError, KeyError, TypeError) as error:
+    except (ValueError, KeyError, TypeError, OverflowError, RecursionError) as error:
         return f"{url} says what cannot be read: {type(error).__name__} {error}"
 
 

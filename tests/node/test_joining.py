@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -14,11 +15,12 @@ import pytest
 from cluster.spec import ClusterSpec, free_ports, lay_out
 from racos.errors import MemberRemoved
 from racos.mvcc.members.commands import MemberAdd, MemberRemove, MembersFound, Occupant
-from racos.node.joining import join
+from racos.node.joining import ask_caller, join
 from racos.node.node import Node
 from racos.node.settings.config import ConfigError, NodeConfig, parse
 from racos.node.settings.identity import identify, recall
 from racos.storage.identity import IdentityError, Member, check_or_create
+from racos.transport.frame import encode
 
 pytestmark = pytest.mark.slow
 
@@ -223,3 +225,32 @@ async def test_the_directory_knows_the_members_before_they_are_talked_to(
         await remove_last(cluster)
         assert talked == [gone]
         assert not cluster.ends[0].done()
+
+
+@pytest.mark.parametrize(
+    "said",
+    [b"", b"[]", b"[" * 60_000, b'{"members": [7]}', b'{"members": [], "changes": 1}', None],
+    ids=["nothing", "a list", "nested", "no member", "without it", "infinite"],
+)
+async def test_a_caller_that_answers_nonsense_is_not_believed(tmp_path: Path, said) -> None:
+    config = parse([f"--data-dir={tmp_path}"], {})
+    if said is None:
+        own = Member(1, "", config.initial_advertise_peer_urls).as_json()
+        fields = {"members": [own], "cluster_id": "1", "coin_secret": "", "changes": float("inf")}
+        said = json.dumps(fields).encode()
+
+    async def tell(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(1000)
+        writer.writelines(encode(b"THEY" + said))
+        writer.close()
+
+    async with await asyncio.start_server(tell, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        assert (await ask_caller(config, None, [url])).startswith(f"{url} says what cannot be read")
+
+
+async def test_with_tls_no_caller_is_asked_without(tmp_path: Path) -> None:
+    async with running(tmp_path) as cluster:
+        config, urls = cluster.nodes[0].config, [cluster.spec.nodes[1].peer_url]
+        assert (await ask_caller(config, None, urls)).member_id == cluster.nodes[0].member_id
+        assert await ask_caller(config, object(), urls) == "it names no URL with https"
