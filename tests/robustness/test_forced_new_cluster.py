@@ -75,22 +75,26 @@ def test_the_last_member_goes_on_alone_and_others_are_added(cluster: LocalCluste
 
 
 def test_it_is_refused_if_large_values_are_missing(cluster: LocalCluster, tmp_path: Path) -> None:
+    cluster.kill("n2")  # else it has the whole of what is written while another member is late
     with channel(cluster.endpoint("n1")) as opened:
         for number in range(5):
             Client(opened).put(key=b"large/%d" % number, value=b"%d" % number * 9000)
+    cluster.start("n2")
+    cluster.wait_ready()
+    with channel(cluster.endpoint("n2")) as opened:
+        for _ in range(2):  # the second one syncs that all before is decided
+            Client(opened).put(key=b"small", value=b"one")
     destroy(cluster, "n1", "n3")
     flags, cluster.spec = cluster.spec.flags, replace(cluster.spec, flags=FORCED)
     data = cluster.data_path("n2")
     before = sorted(path.name for path in data.iterdir())
     salvage([data], tmp_path / "left.db", "--accept-loss")
-    # Of what was written while another member was late, this one has the whole.
-    lost = 5 - len(keys_in(tmp_path / "left.db"))
+    assert list(keys_in(tmp_path / "left.db")) == [b"small"]
     cluster.start("n2")
     with pytest.raises(ClusterError):
         cluster.wait_ready(names=["n2"])
     line = cluster.last_log_line("n2")
-    assert lost
-    expected = f"the values of {lost} keys need parts that other members had; nothing was changed"
+    expected = "the values of 5 keys need parts that other members had; nothing was changed"
     assert expected in line
     assert "racos salvage" in cluster.log_path("n2").read_text()
     assert sorted(path.name for path in data.iterdir()) == before
