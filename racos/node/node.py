@@ -92,7 +92,6 @@ from racos.node.settings.identity import (
     Identity,
     Member,
     follow,
-    lives_in,
     moved,
     new_member_id,
     remember,
@@ -724,9 +723,8 @@ class Node:
         for lane in self.mesh.up():
             hello = self.driver.hellos.get(lane)
             if hello is not None and lane < len(members):
-                self.identity = serves_at(folder, self.identity, lane, hello.client_urls)
-                if hello.member_id == members[lane].id:
-                    self.identity = lives_in(folder, self.identity, lane, hello.directory)
+                number = hello.directory if hello.member_id == members[lane].id else 0
+                self.identity = serves_at(folder, self.identity, lane, hello.client_urls, number)
 
     def _peer(self, lane: int) -> Member:
         """Whom the mesh has under that number."""

@@ -15,7 +15,6 @@ from racos.node.settings.identity import (
     Member,
     follow,
     identify,
-    lives_in,
     moved,
     remember,
     serves_at,
@@ -163,7 +162,7 @@ def test_a_table_of_a_later_generation_is_kept_as_such_with_as_many_members(tmp_
 def test_the_number_of_a_directory_outlasts_a_change_and_a_start(tmp_path: Path) -> None:
     founded = found(tmp_path)
     lane = another(founded)
-    met = lives_in(tmp_path, lives_in(tmp_path, founded, lane, 2**63 - 1), lane, 0)
+    met = serves_at(tmp_path, serves_at(tmp_path, founded, lane, (), 2**63 - 1), lane, (), 0)
     remember(tmp_path, follow(met, table_of(founded, 1, 3 - lane - founded.lane, None)))
     assert identify(read(tmp_path, "")).members[lane].directory == 2**63 - 1
 

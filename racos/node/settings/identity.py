@@ -36,7 +36,6 @@ __all__ = [
     "coin_secret",
     "follow",
     "identify",
-    "lives_in",
     "member_id",
     "moved",
     "new_member_id",
@@ -191,20 +190,17 @@ def moved(directory: Path, identity: Identity, lane: int, urls: tuple[str, ...])
     return _with(directory, identity, lane, identity.members[lane]._replace(peer_urls=urls))
 
 
-def serves_at(directory: Path, identity: Identity, lane: int, urls: tuple[str, ...]) -> Identity:
+def serves_at(
+    directory: Path, identity: Identity, lane: int, urls: tuple[str, ...], number: int = 0
+) -> Identity:
     """A member says where clients reach it. That is kept too: clients that ask for all members
-    would not look for one that is dead at the next start."""
-    if urls == identity.members[lane].client_urls:
+    would not look for one that is dead at the next start. So is the `number` of its directory,
+    unless that is 0, for members that are added while it is away (racos.node.growth.guides)."""
+    known = identity.members[lane]
+    number = number or known.directory
+    if (urls, number) == (known.client_urls, known.directory):
         return identity
-    return _with(directory, identity, lane, identity.members[lane]._replace(client_urls=urls))
-
-
-def lives_in(directory: Path, identity: Identity, lane: int, number: int) -> Identity:
-    """A member says the number of its directory. That is kept for the members that are added while
-    it is away: see `racos.node.growth.guides`."""
-    if number in (0, identity.members[lane].directory):
-        return identity
-    return _with(directory, identity, lane, identity.members[lane]._replace(directory=number))
+    return _with(directory, identity, lane, known._replace(client_urls=urls, directory=number))
 
 
 def _with(directory: Path, identity: Identity, lane: int, member: Member) -> Identity:
