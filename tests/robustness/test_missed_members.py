@@ -60,6 +60,30 @@ async def test_it_makes_a_majority_with_those_whom_it_has_never_met(three: Local
     await assert_sound(three, operations, ("n3", "n4", "n5"))
 
 
+async def test_it_does_so_with_those_who_replaced_others(five: LocalCluster) -> None:
+    """They have the whole history, so it applies one change after the other while they guide it."""
+    operations: list[Operation] = []
+    await write(five, five.names, operations)
+    await kill(five, ("n5",))
+    for name in ("n1", "n2"):
+        await kill(five, (name,))
+        await asyncio.to_thread(members.replace, five, name)
+        await asyncio.to_thread(is_whole, five, name)
+    await write(five, ("n1", "n2"), operations)
+    await kill(five, ("n3", "n4"))
+    await asyncio.to_thread(start, five, "n5")
+    await write(five, ("n1", "n2", "n5"), operations)
+    await assert_sound(five, operations, ("n1", "n2", "n5"))
+    assert "state.taken" not in five.log_path("n5").read_text()
+
+
+def is_whole(cluster: LocalCluster, name: str) -> None:
+    wait_until(
+        lambda: cluster.is_ready(name) and cluster.figure(name, "racos_fragments_missing") == 0,
+        f"{name} has all",
+    )
+
+
 def test_it_does_so_with_tls() -> None:
     with LocalCluster(3, tls=True) as cluster:
         has_met(cluster, "n3")
