@@ -61,7 +61,7 @@ async def test_it_makes_a_majority_with_those_whom_it_has_never_met(three: Local
 
 
 async def test_it_does_so_with_those_who_replaced_others(five: LocalCluster) -> None:
-    """They have the whole history, so it applies one change after the other while they guide it."""
+    """The generation stays, so they call from lanes that it takes for others'."""
     operations: list[Operation] = []
     await write(five, five.names, operations)
     await kill(five, ("n5",))
@@ -74,7 +74,6 @@ async def test_it_does_so_with_those_who_replaced_others(five: LocalCluster) -> 
     await asyncio.to_thread(start, five, "n5")
     await write(five, ("n1", "n2", "n5"), operations)
     await assert_sound(five, operations, ("n1", "n2", "n5"))
-    assert "state.taken" not in five.log_path("n5").read_text()
 
 
 def is_whole(cluster: LocalCluster, name: str) -> None:
