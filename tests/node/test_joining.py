@@ -14,7 +14,14 @@ import pytest
 
 from cluster.spec import ClusterSpec, free_ports, lay_out
 from racos.errors import MemberRemoved
-from racos.mvcc.members.commands import MemberAdd, MemberRemove, MembersFound, Occupant
+from racos.mvcc.members.commands import (
+    MemberAdd,
+    MemberJoin,
+    MemberLeave,
+    MemberRemove,
+    MembersFound,
+    Occupant,
+)
 from racos.node.joining import ask_caller, join
 from racos.node.node import Node
 from racos.node.settings.config import ConfigError, NodeConfig, parse
@@ -254,3 +261,37 @@ async def test_with_tls_no_caller_is_asked_without(tmp_path: Path) -> None:
         config, urls = cluster.nodes[0].config, [cluster.spec.nodes[1].peer_url]
         assert (await ask_caller(config, None, urls)).member_id == cluster.nodes[0].member_id
         assert await ask_caller(config, object(), urls) == "it names no URL with https"
+
+
+async def until(holds) -> None:
+    async with asyncio.timeout(10):
+        while not holds():  # noqa: ASYNC110 - nothing tells of it
+            await asyncio.sleep(0.01)
+
+
+async def test_a_guide_stays_behind_the_members_whatever_changes(tmp_path, monkeypatch) -> None:
+    async with running(tmp_path) as cluster:
+        node, *others = cluster.nodes
+        nowhere = [(f"http://127.0.0.1:{port}",) for port in free_ports(2)]
+        guide = Member(0xFF, "", nowhere[0])
+        monkeypatch.setattr(node._guides, "wanted", lambda *_: [guide])
+        node._guides.called(guide.id, guide.peer_urls, 0.0)
+
+        def is_behind(members: int) -> bool:
+            return len(node.identity.members) == len(node.mesh.statistics().peers) == members
+
+        await until(lambda: is_behind(3))
+        assert {each.id for each, _ in node.peer_statistics()} == {n.member_id for n in others}
+
+        founders = tuple(Occupant(*member[:3]) for member in node.identity.members)
+        await node.propose(MembersFound(founders))
+        await until(lambda: is_behind(3) and node.driver.hellos)
+        node.driver.hellos[3] = next(iter(node.driver.hellos.values()))._replace(name="guide")
+        await node.propose(MemberJoin(0xEE, nowhere[1], False))
+        await until(lambda: is_behind(4))
+        assert not node.told_name(3)  # of the new member, which has the guide's number now
+
+        for other in others:
+            await node.propose(MemberLeave(other.member_id))
+        await until(lambda: node.driver.generation)
+        await until(lambda: is_behind(len(node.identity.members)))
