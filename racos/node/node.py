@@ -240,6 +240,7 @@ class Node:
         return self._make_driver(self._data.open())
 
     def _make_driver(self, index: Index) -> Driver:
+        assert not self._guiding, "their numbers may be lanes of the new one"
         config = self.config
         world = World(
             self._data.log,

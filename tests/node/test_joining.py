@@ -274,7 +274,8 @@ async def test_a_guide_stays_behind_the_members_whatever_changes(tmp_path, monke
         node, *others = cluster.nodes
         nowhere = [(f"http://127.0.0.1:{port}",) for port in free_ports(2)]
         guide = Member(0xFF, "", nowhere[0])
-        monkeypatch.setattr(node._guides, "wanted", lambda *_: [guide])
+        wanted = [guide]
+        monkeypatch.setattr(node._guides, "wanted", lambda *_: list(wanted))
         node._guides.called(guide.id, guide.peer_urls, 0.0)
 
         def is_behind(members: int) -> bool:
@@ -287,9 +288,13 @@ async def test_a_guide_stays_behind_the_members_whatever_changes(tmp_path, monke
         await node.propose(MembersFound(founders))
         await until(lambda: is_behind(3) and node.driver.hellos)
         node.driver.hellos[3] = next(iter(node.driver.hellos.values()))._replace(name="guide")
+        wanted.clear()
+        await until(lambda: not is_behind(3))
+        assert not node.told_name(3)  # the next one with that number is another
+        wanted.append(guide)
+        await until(lambda: is_behind(3))
         await node.propose(MemberJoin(0xEE, nowhere[1], False))
         await until(lambda: is_behind(4))
-        assert not node.told_name(3)  # of the new member, which has the guide's number now
 
         for other in others:
             await node.propose(MemberLeave(other.member_id))
