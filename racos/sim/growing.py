@@ -20,7 +20,8 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
+from functools import partial
 from itertools import permutations
 from pathlib import Path
 from struct import Struct
@@ -49,6 +50,7 @@ from racos.sim.administrator import by_root
 from racos.sim.checks.agreement import Agreement
 from racos.sim.disk import SimDisk
 from racos.sim.machine import SECRET, Machine
+from racos.sim.majority import BareMajority
 from racos.sim.network import Frame
 from racos.sim.options import Options
 from racos.sim.violation import Violation
@@ -73,6 +75,7 @@ class GrowingMachine(Machine):
     world: GrowingWorld
     generation = 0  # as somebody told it
     guides: tuple[int, ...] = ()  # their ids; of this life
+    _vow: VowFile | None = None  # of its present disk
 
     def begin(self, world: GrowingWorld, *, is_founder: bool) -> None:
         self.world = world
@@ -93,10 +96,18 @@ class GrowingMachine(Machine):
     def _lose_disk(self, *, aside: bool) -> None:
         super()._lose_disk(aside=aside)
         self.rotten.clear()
+        self._vow = None
 
     @property
     def is_harmed(self) -> bool:
         return bool(self.rotten) or self.is_lost
+
+    def remembers(self, named: Container[tuple[int, int]]) -> bool:
+        """Whether it knows all that it has said. `named`: directories that were given a vote."""
+        if self.harm or self._is_damaged or self._vow is None:
+            return False
+        vow = self._vow.written
+        return vow.kept or (self.member_id, vow.nonce) in named
 
     def join(self, member_id: int, told: GrowingMachine) -> None:
         """It is a new member now, on an empty disk, and knows what another one does."""
@@ -158,6 +169,7 @@ class GrowingMachine(Machine):
         return stands.quorum, stands.lane
 
     def _make_driver(self, log: Log, vow: VowFile | None) -> Driver:
+        self._vow = vow
         driver = super()._make_driver(log, vow)
         if not self.is_new:
             self.generation = driver.generation
@@ -186,6 +198,7 @@ class GrowingMachine(Machine):
         """As `racos.node.node` does: another driver on the same log and index."""
         self._dismiss_guides(old)
         before, self.known = self.known, old.store.members.members
+        self.world.majority.note_end(old.generation, old.quorum, before)
         peers = {
             number: now
             for number, occupant in enumerate(before.everyone)
@@ -231,6 +244,7 @@ class GrowingWorld(World):
             "Frame", (header, [bytes(blob) for blob in blobs])
         )
         self.changes: Counter[str] = Counter()
+        self.majority = BareMajority(self)
         self._next_id = 100
         self._is_calm = False
         self._asked: tuple[GrowingMachine | None, Command] | None = None
@@ -353,9 +367,17 @@ class GrowingWorld(World):
             return
         machine = self._wishes.choice(ready)
         found = MembersFound(tuple([each for each in machine.known.positions if each is not None]))
-        answer = _Answer(self, joining, command)
-        machine.call(lambda driver: driver.submit(found, _Answer(self, None, found)))
-        machine.call(lambda driver: driver.submit(by_root(command, driver), answer))
+        answer = _Answer(partial(self.answered, joining, command))
+
+        def change(driver: Driver) -> None:
+            driver.submit(by_root(command, driver), answer)
+
+        def go_on(error: Exception | None) -> None:
+            """As the API does: a table without its founders would have no votes."""
+            if error is None:
+                machine.after(0.0, machine.call, change)
+
+        machine.call(lambda driver: driver.submit(found, _Answer(go_on)))
         self.events.after(ANSWER_SECONDS, self._ask_again, joining, command)
 
     def _ask_again(self, joining: GrowingMachine | None, command: Command) -> None:
@@ -415,24 +437,38 @@ class GrowingWorld(World):
     # -- the heal ----------------------------------------------------------------------------------
 
     def _draw_core(self) -> tuple[int, ...]:
-        """Everyone who is a member, once nothing is under way any more."""
+        """Everyone who is a member, once nothing is under way any more. Before that, a majority has
+        to do without the others."""
         self.faults.stop()
         self.network.calm_down()
         self._is_calm = True
         for client in self.clients:
             client.stopped = True
+        for machine in self.machines:
+            machine.drain()
+            machine.disk.read_error = 0
+        self.majority.run(self._run_calmly)
+        while self.majority.down:
+            self._restart_in(self.majority.down.pop().lane, 0.0)
         end = self.events.now + STABLE_SECONDS
         while not self._is_stable():
             if self.events.now > end:
-                raise Violation("P-14", f"the members do not settle: {self._describe()}")
-            for machine in self.machines:
-                machine.sync_fails, machine.sync_factor, machine.sync_hangs = False, 1.0, 0.0
-                machine.clock.set_rate(1.0)
-                if machine.paused:
-                    machine.resume()
-            self._run_until(self.events.now + 0.1)
+                raise Violation("P-14", f"the members do not settle: {self.describe()}")
+            self._run_calmly(self.events.now + 0.1)
         voters = [each.id for each in self.newest().positions if each is not None]
         return tuple(each.lane for each in self.machines if each.member_id in voters)
+
+    def _run_calmly(self, end: float) -> None:
+        for machine in self.machines:
+            machine.sync_fails, machine.sync_factor, machine.sync_hangs = False, 1.0, 0.0
+            machine.clock.set_rate(1.0)
+            if machine.paused:
+                machine.resume()
+        self._run_until(end)
+
+    def _restart(self, lane: int) -> None:
+        if self.machines[lane] not in self.majority.down:
+            super()._restart(lane)
 
     def _is_stable(self) -> bool:
         if self._asked is not None:
@@ -457,7 +493,7 @@ class GrowingWorld(World):
             and all(_is_done(machine.driver) for machine in alive)
         )
 
-    def _describe(self) -> str:
+    def describe(self) -> str:
         return "; ".join(
             f"n{machine.lane}=m{machine.member_id} {machine.driver is not None} "
             f"away={machine.is_away} {machine.known} "
@@ -574,10 +610,8 @@ class Unchecked:
 class _Answer:
     """A driver's reply."""
 
-    def __init__(
-        self, world: GrowingWorld, joining: GrowingMachine | None, command: Command
-    ) -> None:
-        self._world, self._joining, self._command = world, joining, command
+    def __init__(self, tell: Callable[[Exception | None], None]) -> None:
+        self._tell = tell
         self._is_done = False
 
     def done(self) -> bool:
@@ -585,11 +619,11 @@ class _Answer:
 
     def set_result(self, _result: Result) -> None:
         self._is_done = True
-        self._world.answered(self._joining, self._command, None)
+        self._tell(None)
 
     def set_exception(self, error: Exception) -> None:
         self._is_done = True
-        self._world.answered(self._joining, self._command, error)
+        self._tell(error)
 
 
 def _unchecked(order: object, values: object) -> None:
