@@ -98,7 +98,8 @@ class Backend(Protocol):
     """A store as one member sees it. Futures fail with StoreError or the errors of this module.
 
     One whose values may be far away has a `read_ahead`, too (`racos.read_ahead.ReadAhead`).
-    One that frees values has `keeping_values`, as `racos.node.node.Node` does.
+    One that frees values has `keeping_values`, as `racos.node.node.Node` does; one that may lose
+    some has its `values_needed`.
     """
 
     cluster_id: int  # u64, constant

@@ -104,6 +104,7 @@ class NodeBackend:
         self.gate = node.gate
         self.read_ahead = node.read_ahead
         self.keeping_values = node.keeping_values
+        self.values_needed = node.values_needed
         # Straight through: these are on every request's way.
         self.propose: Callable[[Command], asyncio.Future[Result]] = node.propose
         self.submit: Callable[[Command, Waiting], None] = node.submit

@@ -43,7 +43,7 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.txn import ranges_of
+from racos.mvcc.txn import orders_values, ranges_of
 
 _DROPPING_SECONDS = 0.01  # between two looks at how far a compaction is
 _LARGEST_AT_ONCE: Final = 4  # transactions: as many as a member has batches in flight
@@ -249,6 +249,10 @@ class KvService:
     async def _write(self, request: pb.TxnRequest, call: Call) -> TxnResult:
         command = check_txn(request, self._limits.max_txn_ops)
         await self._check_room(request)
+        if orders_values(command):
+            await self._backend.barrier()  # the values may be newer than what is applied here
+            await self._access.admit(command, call)
+            await values.try_compared(self._backend, command)
         result = await self._access.propose(command, call)
         assert isinstance(result, TxnResult)
         return result

@@ -21,6 +21,7 @@ from etcdshim.rpc.unary import Answer, UnaryCall
 from etcdshim.rpc.wire import frame
 from racos.mvcc.auth.errors import OldAuthRevision, UserEmpty
 from racos.mvcc.command import ByUser, Put, PutResult, Range, Txn, TxnResult
+from racos.mvcc.txn import orders_values
 from racos.varint import last_number
 
 _KEY, _VALUE, _LEASE = 0x0A, 0x12, 0x18  # tags of a put's fields
@@ -76,10 +77,13 @@ class PlainWrites:
         """`read` is offered those that write nothing, or were not understood."""
         if call.rest or not self._max_txn_ops:
             return False
-        txn = read_txn(call.message, read_put) or read_short(call.message, self._max_txn_ops)
+        swap = read_txn(call.message, read_put)
+        txn = swap or read_short(call.message, self._max_txn_ops)
         kinds = [] if txn is None else list(map(type, txn.success + txn.failure))
         if txn is None or kinds.count(Range) == len(kinds):
             return read(call, txn)
+        if swap is None and orders_values(txn):
+            return False  # see `values.try_compared`
         check_call(call, self._backend)
         cost = quota.PUT_BYTES * kinds.count(Put) + len(call.message) if Put in kinds else 0
         if not self._size.is_safe(len(call.message)) or not self._backend.has_room(cost):

@@ -87,6 +87,15 @@ def orders_values(txn: Txn) -> bool:
     return False
 
 
+def ordering_guards(txn: Txn) -> list[Compare]:
+    """Those for which `orders_values`, of all branches."""
+    found = list(filter(needs_bytes, txn.compare))
+    for operation in txn.success + txn.failure:
+        if isinstance(operation, Txn):
+            found += ordering_guards(operation)
+    return found
+
+
 def leaves_of(path: Path) -> list[Leaf]:
     """All operations that will run, in order, those of nested transactions in their place."""
     leaves: list[Leaf] = []

@@ -866,6 +866,7 @@ class Driver:
         self.replica.tick(now)
         ahead = max(self.replica.peers.frontiers) - self._frontier
         self.batcher.follow(ahead // self.quorum.total)
+        self.batcher.is_behind |= self.applier.stuck  # what it proposes would only pile up there
         with self._outbound.bundling() if self.values.active else nullcontext():
             self.values.tick(now)
         if self.silence is not None:
@@ -988,6 +989,8 @@ class Driver:
             self.relay.sweep(now)
         self._reads.expire(now)
         self.replica.barrier.drop(self._reads.__contains__)
+        if self.applier.stuck and (line := self.applier.give_up()):
+            self._report(line)
 
     @property
     def rests(self) -> bool:

@@ -469,6 +469,10 @@ class Node:
                     await asyncio.sleep(0)  # these may have been in memory
         return self._while_shown(self.driver.store.read_txn_in_steps(request, compared.loaded))
 
+    def values_needed(self, request: Txn) -> Sequence[CodedValue]:
+        """The coded values that its guards would have to order against a literal now."""
+        return self.driver.store.values_needed(request)
+
     def cached(self, value: CodedValue) -> bytes | None:
         """The value's bytes if they are in memory."""
         return self.driver.values.at_hand(value)

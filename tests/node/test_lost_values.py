@@ -4,7 +4,7 @@ and the way out that the manual gives works."""
 import errno
 
 from racos.errors import RequestTimedOut
-from racos.mvcc.command import Compact, Put, Range, Txn
+from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Range, Txn
 from racos.node.common import KEY_BYTES, shown_key
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
@@ -100,6 +100,30 @@ def test_what_could_not_be_read_for_a_while_is_still_rebuilt(monkeypatch):
     cluster.run(3.0)
     assert not rebuilt.healer.statistics().corrupt
     assert not rebuilt.replica.vow.silent
+
+
+def test_a_decided_guard_that_waits_for_a_value_is_named_and_nothing_piles_up(monkeypatch):
+    cluster = filled(1)
+    guard = Compare(CompareResult.GREATER, CompareTarget.VALUE, b"k0", b"\x00")
+    with monkeypatch.context() as short:
+        for lane in range(3):
+            place = cluster.driver(lane).catalog.held_places()[0][2]
+            cluster.driver(lane).values.cache = ValueCache(0)
+            bad_sector(short, cluster, lane, place, errno.ENOMEM)
+        first = cluster.submit(0, Txn((guard,), (Put(b"guarded", b"yes"),), ()))
+        behind = cluster.submit(1, Put(b"behind", b"it"))
+        cluster.run(7.5)
+        assert [type(each.error) for each in (first, behind)] == [RequestTimedOut] * 2
+        late = cluster.submit(1, Put(b"late", b"never"))
+        cluster.run(7.5)
+        assert isinstance(late.error, RequestTimedOut)
+        waits = [line for line in cluster.reports if line.startswith("apply.waits")]
+        assert ["key='k0'" in line for line in waits] == [True] * 3
+    cluster.run(6.0)
+    cluster.do(2, Put(b"again", b"yes"))
+    for lane in range(3):
+        found = [cluster.value(lane, key) for key in (b"guarded", b"behind", b"late")]
+        assert found == [b"yes", b"it", None]
 
 
 def test_a_key_in_a_report_is_cut_where_it_says_so():

@@ -11,7 +11,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from racos.errors import Corrupt, RequestTimedOut
 from racos.histogram import Histogram
@@ -38,6 +38,8 @@ from racos.mvcc.preparation import Preparation
 from racos.mvcc.removal import KEYS_PER_STEP
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Mark
+from racos.mvcc.txn import ordering_guards
+from racos.node.common import shown_key
 from racos.node.fragments.values import Load
 from racos.node.requests.batcher import Reply
 
@@ -72,6 +74,7 @@ class Applier:
         "_load",
         "_loaded",
         "_loading",
+        "_named",
         "_preparation",
         "_prepared",
         "_queue",
@@ -111,6 +114,7 @@ class Applier:
         self._compared: Compared | None = None  # of the next command, if that needs values
         self._loaded: Mapping[CodedValue, bytes] = _NOTHING
         self._loading = False
+        self._named = -1  # the batch of which the operator has heard that it waits
         self._preparation: Preparation | None = None  # of the next command, once it has begun
         self._prepared = 0  # keys worked out since `run` began, or more
 
@@ -161,6 +165,26 @@ class Applier:
         elif self.lags and not self._queue:
             self.lags = False
             self.removing.clear()
+
+    def give_up(self) -> str:
+        """While it is `stuck`: those who wait are told that time is up, though their commands may
+        still be applied. What the operator is to be told, once for each batch."""
+        batches = [each for each in self._queue if isinstance(each, DecidedBatch)]
+        for batch in batches:
+            for reply in batch.replies or ():
+                if not reply.done():
+                    reply.set_exception(RequestTimedOut())
+        position, commands, _, start, _ = batches[0]
+        if position == self._named:
+            return ""
+        self._named = position
+        txn = unsigned(cast(Command, commands[start]))
+        assert isinstance(txn, Txn), "nothing else needs values"
+        key = shown_key(ordering_guards(txn)[0].key)
+        return (
+            f"apply.waits position={position} key={key}: a transaction compares with a value that "
+            "cannot be read, and all later writes wait for it"
+        )
 
     def _look_for_removals(self, commands: Sequence[Command | Many]) -> None:
         for each in commands:

@@ -1,0 +1,48 @@
+"""A value of which too many fragments have gone bad costs that value, and nothing else."""
+
+from __future__ import annotations
+
+import os
+import random
+
+import grpc
+import pytest
+
+from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
+from tests.compat.endpoints import channel
+from tests.e2e.calls import Client
+from tests.robustness.damage import FIRST, LOG
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+VALUE = random.Random(1).randbytes(64 << 10)
+ABOVE = pb.Compare(result=pb.Compare.GREATER, target=pb.Compare.VALUE, key=b"lost", value=b"\x00")
+WRITE = pb.RequestOp(request_put=pb.PutRequest(key=b"guarded", value=b"yes"))
+
+
+def lose_value(cluster: LocalCluster) -> None:
+    """Both halves of it, wherever they lie, when no member has them in memory any more."""
+    with channel(cluster.endpoint("n1")) as opened:
+        Client(opened).put(key=b"lost", value=VALUE)
+    for name in cluster.names:
+        cluster.kill(name)
+    cluster.start_all()
+    cluster.wait_ready()
+    for name in cluster.names:
+        with open(cluster.data_path(name) / LOG / FIRST, "r+b", buffering=0) as file:
+            content = file.read(1 << 20)
+            for piece in (VALUE[:16], VALUE[-16:]):
+                if (at := content.find(piece)) >= 0:
+                    os.pwrite(file.fileno(), bytes(16), at)
+
+
+def test_writes_go_on_though_a_transaction_compares_with_it(three: LocalCluster) -> None:
+    lose_value(three)
+    with channel(three.endpoint("n2")) as opened:
+        client = Client(opened)
+        with pytest.raises(grpc.RpcError, match="etcdserver: request timed out"):
+            client.txn(compare=[ABOVE], success=[WRITE])
+        client.put(key=b"lost", value=VALUE[::-1])
+        assert not client.range(key=b"guarded").count
+        assert client.txn(compare=[ABOVE], success=[WRITE]).succeeded
