@@ -58,6 +58,7 @@ class Archivist:
         self._machines = machines
         self._source = random.Random(f"archivist {number} {options.seed}")
         self._keepers: list[Driver] = []  # that have heard of the open read in time
+        self._keepers_min = 0
         self._steps = self._run()
         events.after(self._source.random(), self._step)
 
@@ -67,12 +68,13 @@ class Archivist:
     @property
     def may_fail(self) -> bool:
         """Whether the open read misses a value, and more than f nodes have an excuse: they heard of
-        it too late, have restarted since, or have a bad disk."""
+        it too late, have restarted since, or have a bad disk. While values are coded anew one is
+        enough: it may be all that is left of those that had a vote then."""
         keepers = [
             each for each in self._machines if each.driver in self._keepers and not each.rotten
         ]
         has_failed = self.open is not None and self.open.failures > 0
-        return has_failed and len(keepers) < self._options.nodes - self._options.faults_max
+        return has_failed and len(keepers) < self._keepers_min
 
     def _note_keepers(self, archive: Archive, position: int) -> None:
         """Again and again: an old greeting may come after a newer one."""
@@ -125,6 +127,9 @@ class Archivist:
         self.open = Archive(machine.lane, is_backup, store.revision, store.compact_revision)
         self.archives.append(self.open)
         self._keepers = [each.driver for each in self._machines if each.driver and not each.is_lost]
+        self._keepers_min = self._options.nodes - self._options.faults_max
+        if store.members.members.recoding:
+            self._keepers_min = max(self._keepers_min, len(self._keepers))
         in_time = self._options.grace_seconds / 2  # clocks may run at double speed
         self._events.after(in_time, self._note_keepers, self.open, driver.frontier)
         return self.open

@@ -198,7 +198,7 @@ class GrowingMachine(Machine):
         """As `racos.node.node` does: another driver on the same log and index."""
         self._dismiss_guides(old)
         before, self.known = self.known, old.store.members.members
-        self.world.majority.note_end(old.generation, old.quorum, before)
+        self.world.majority.note_end(self.known.recoding, old.quorum, before)
         peers = {
             number: now
             for number, occupant in enumerate(before.everyone)
@@ -250,6 +250,8 @@ class GrowingWorld(World):
         self._asked: tuple[GrowingMachine | None, Command] | None = None
         self.faults.may_harm = self._may_harm
         self.events.after(CHANGE_SECONDS, self._wish)
+        if not self._harms:  # else no change would be made meanwhile
+            self.majority.plan_absence()
 
     def _make_machine(self, lane: int, folder: Path | None) -> Machine:
         founding = Quorum.of(self._founders)
@@ -448,12 +450,13 @@ class GrowingWorld(World):
             machine.drain()
             machine.disk.read_error = 0
         self.majority.run(self._run_calmly)
-        while self.majority.down:
-            self._restart_in(self.majority.down.pop().lane, 0.0)
         end = self.events.now + STABLE_SECONDS
         while not self._is_stable():
             if self.events.now > end:
                 raise Violation("P-14", f"the members do not settle: {self.describe()}")
+            for archivist in self.archivists:
+                if archivist.may_fail:  # a real one would end, and not keep old values for ever
+                    archivist.end()
             self._run_calmly(self.events.now + 0.1)
         voters = [each.id for each in self.newest().positions if each is not None]
         return tuple(each.lane for each in self.machines if each.member_id in voters)
@@ -465,6 +468,9 @@ class GrowingWorld(World):
             if machine.paused:
                 machine.resume()
         self._run_until(end)
+
+    def restart_soon(self, machine: GrowingMachine) -> None:
+        self._restart_in(machine.lane, 0.0)
 
     def _restart(self, lane: int) -> None:
         if self.machines[lane] not in self.majority.down:

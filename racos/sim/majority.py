@@ -1,6 +1,8 @@
 """A bare majority in a world whose members change: while as many are down as may be, and before
 any change under way has come to its end, the others serve.
 
+In half of the worlds one member has been down for long by then, and those go first whom it knows.
+
 Who is a member changes meanwhile, so nothing is asked in advance: whoever is not served in time is
 held against the newest table that a running machine knows then.
 """
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
     from racos.sim.growing import GrowingMachine, GrowingWorld
 
 _POLL_SECONDS = 0.05
+_ABSENCE_SHARE = 0.5
+_ABSENCE_SECONDS = 1.0  # until it begins, at most
 _NOTHING = Range(b"l")  # needs no value
 _VALUES = Range(b"k", b"l")
 
@@ -57,13 +61,28 @@ class BareMajority:
     def __init__(self, world: GrowingWorld) -> None:
         self._world = world
         self._source = random.Random(f"majority {world.options.seed}")
-        self.down: list[GrowingMachine] = []
-        # By generation: how many had a vote when it ended, and the disks of those with a memory.
+        self.down: list[GrowingMachine] = []  # and not to be started
+        self._has_begun = False
+        # Of each generation, by the change that ended it: its votes, and the disks of those that
+        # had their memory.
         self._ended: dict[int, tuple[Quorum, list[SimDisk]]] = {}
 
-    def note_end(self, generation: int, quorum: Quorum, members: Members) -> None:
-        if generation not in self._ended:
-            self._ended[generation] = quorum, [each.disk for each in self._voters(members)]
+    def plan_absence(self) -> None:
+        if self._source.random() < _ABSENCE_SHARE:
+            self._world.events.after(self._source.uniform(0.0, _ABSENCE_SECONDS), self._send_away)
+
+    def _send_away(self) -> None:
+        """One with a vote, as soon as the others can do without it."""
+        if self._has_begun:
+            return
+        if voters := self._voters(self._newest()):
+            self._stop_if_spare(self._source.choice(voters))
+        if not self.down:
+            self._world.events.after(_POLL_SECONDS, self._send_away)
+
+    def note_end(self, change: int, quorum: Quorum, members: Members) -> None:
+        if change not in self._ended:
+            self._ended[change] = quorum, [each.disk for each in self._voters(members)]
 
     def run(self, run_until: Callable[[float], None]) -> None:
         world, events = self._world, self._world.events
@@ -73,23 +92,36 @@ class BareMajority:
         end = events.now + world.options.live_within
         while (unserved := list(self._unserved(probes))) and events.now < end:
             run_until(events.now + _POLL_SECONDS)
-        if unserved and self._has_majority():
+        if unserved and self._has_majority() and not self._waits_for_values():
             down = [machine.lane for machine in self.down]
             raise Violation("P-14", f"without {down}: {'; '.join(unserved)}: {world.describe()}")
         world.changes["bare majorities"] += bool(self.down) and not unserved
         for probe in probes:
             probe.stopped = True
+        self._bring_back()
 
     def _stop_some(self) -> None:
         """Until one more would be too many."""
-        machines = [each for each in self._world.machines if not each.is_away]
+        self._has_begun = True
+        machines = self._running()
         self._source.shuffle(machines)
+        for absent in self._bring_back():
+            machines.sort(key=lambda each: not absent.knows(each.member_id))
         for machine in machines:
-            self.down.append(machine)
-            if not self._has_majority():
-                self.down.pop()
-        for machine in self.down:
+            self._stop_if_spare(machine)
+
+    def _stop_if_spare(self, machine: GrowingMachine) -> None:
+        self.down.append(machine)
+        if self._has_majority():
             machine.kill(power=True, why="the others are a majority")
+        else:
+            self.down.pop()
+
+    def _bring_back(self) -> list[GrowingMachine]:
+        back, self.down = self.down, []
+        for machine in back:
+            self._world.restart_soon(machine)
+        return back
 
     def _probe(self, machine: GrowingMachine) -> Probe:
         world, options = self._world, self._world.options
@@ -133,11 +165,18 @@ class BareMajority:
         members = self._newest()
         return len(self._voters(members)) > len(members.positions) // 2
 
+    def _waits_for_values(self) -> bool:
+        """For a guard, and so for all later writes; with more disks missing than is promised."""
+        drivers = [each.driver for each in self._running() if each.driver is not None]
+        return any(each.applier.stuck for each in drivers) and not self._has_values(self._newest())
+
     def _has_values(self, members: Members) -> bool:
         """Whether of each generation that values may be of, all disks but f are there and sound."""
         sound = [each.disk for each in self._running() if not each.is_harmed]
-        now = Quorum.of(len(members.positions)), [each.disk for each in self._voters(members)]
-        generations = [now, self._ended[max(self._ended)]] if members.recoding else [now]
+        votes = Quorum.of(len(members.positions))
+        generations = [(votes, [each.disk for each in self._voters(members)])]
+        if members.recoding:  # none is noted if all who ended it have died just then
+            generations.append(self._ended.get(members.recoding, (votes, [])))
         return all(
             sum(disk in sound for disk in disks) >= quorum.answers for quorum, disks in generations
         )

@@ -8,6 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from racos.node.fragments.values import Values
+from racos.sim import growing, majority
 from racos.sim.campaign import Failure, run_one
 from racos.sim.clients import Client, Record
 from racos.sim.events import Events
@@ -37,6 +39,32 @@ def test_members_come_and_go_and_every_promise_holds() -> None:
     assert counts["members added"] > 3
     assert counts["generations"] > 3
     assert counts["guides"]
+    assert counts["bare majorities"]
+
+
+@pytest.mark.slow
+def test_a_majority_that_serves_nothing_is_noticed(monkeypatch):
+    """Without guides, one of three founders that is away for long knows too few of the others."""
+    monkeypatch.setattr(growing, "FOUNDERS", (3,))
+    monkeypatch.setattr(majority, "_ABSENCE_SHARE", 1.0)
+    for seed in range(60):
+        options = replace(world(seed), think=0.1, clients=2, seconds=3.0, live_within=4.0)
+        with monkeypatch.context() as without:
+            without.setattr(growing, "_GUIDE_CHANCE", 0.0)
+            outcome = run_one(options)
+        if isinstance(outcome, Failure) and "no write through" in outcome.text:
+            assert not isinstance(run_one(options), Failure)
+            return
+    pytest.fail("it never was")
+
+
+@pytest.mark.slow
+def test_values_that_need_more_than_a_majority_are_noticed(monkeypatch):
+    monkeypatch.setattr(growing, "FOUNDERS", (3,))
+    monkeypatch.setattr(Values, "_others", lambda values, _fetch: 1 << (values.me + 1) % 3)
+    worlds = (replace(world(seed, calls=60), large=1.0, cache_bytes=0) for seed in range(20))
+    failures = (each for each in map(run_one, worlds) if isinstance(each, Failure))
+    assert any("not all values through" in each.text for each in failures)
 
 
 @pytest.mark.slow
