@@ -21,6 +21,7 @@ from etcdshim.api.checks import (
     is_serializable,
     operations_about,
 )
+from etcdshim.api.compared_values import ComparedValues
 from etcdshim.api.header import Headers, check_call
 from etcdshim.api.large_put import AnyPut
 from etcdshim.api.long_lists import LongLists
@@ -66,6 +67,7 @@ class KvService:
         "_quota",
         "_responses",
         "_size",
+        "compared",
         "fetches",
         "lists",
         "repeated",
@@ -80,6 +82,7 @@ class KvService:
         self._limits = limits
         self._headers = headers
         self._responses = convert.Responses(headers)
+        self.compared = ComparedValues(backend, self._access)
         self.fetches = values.Fetches(backend, self._access)
         self.lists = LongLists(backend)
         self.repeated = RepeatedLists(backend.cached)
@@ -250,9 +253,7 @@ class KvService:
         command = check_txn(request, self._limits.max_txn_ops)
         await self._check_room(request)
         if orders_values(command):
-            await self._backend.barrier()  # the values may be newer than what is applied here
-            await self._access.admit(command, call)
-            await values.try_compared(self._backend, command)
+            await self.compared.load(command, call)
         result = await self._access.propose(command, call)
         assert isinstance(result, TxnResult)
         return result

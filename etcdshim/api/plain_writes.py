@@ -82,8 +82,8 @@ class PlainWrites:
         kinds = [] if txn is None else list(map(type, txn.success + txn.failure))
         if txn is None or kinds.count(Range) == len(kinds):
             return read(call, txn)
-        if swap is None and orders_values(txn):
-            return False  # see `values.try_compared`
+        if swap is None and orders_values(txn) and not self._kv.compared.are_at_hand(txn):
+            return False
         check_call(call, self._backend)
         cost = quota.PUT_BYTES * kinds.count(Put) + len(call.message) if Put in kinds else 0
         if not self._size.is_safe(len(call.message)) or not self._backend.has_room(cost):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
@@ -15,9 +14,7 @@ from etcdshim.backend import Backend
 from etcdshim.rpc.call import Call
 from etcdshim.rpc.unary import UnaryCall
 from etcdshim.waiting import Bounds
-from racos.mvcc.command import CodedValue, Range, RangeResult, Result, Txn
-from racos.mvcc.compared import groups
-from racos.mvcc.txn import ordering_guards
+from racos.mvcc.command import CodedValue, Range, RangeResult, Result
 from racos.read_ahead import ReadAhead
 
 NOTHING: Mapping[CodedValue, bytes] = MappingProxyType({})
@@ -61,21 +58,6 @@ async def load_all(backend: Backend, result: Result) -> Loaded:
         return NOTHING
     with keeping(backend) if len(wanted) > 1 else nullcontext():  # each may take its five seconds
         return await load(backend, wanted)
-
-
-async def try_compared(backend: Backend, txn: Txn) -> None:
-    """Raise as `load` unless the values can be had that a transaction's guards order. Once it is
-    decided, all later writes wait for them, on every member; for one that is lost, for ever.
-
-    Each guard is asked by itself: one that fails before it now may hold by then.
-    """
-    if not hasattr(backend, "values_needed"):
-        return
-    apart = tuple([Txn((guard,), (), ()) for guard in ordering_guards(txn)])
-    with keeping(backend):
-        for group in groups(backend.values_needed(Txn((), apart, ()))):
-            await load(backend, group)
-            await asyncio.sleep(0)  # these may have been in memory
 
 
 class Fetches:

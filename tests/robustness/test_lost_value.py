@@ -17,7 +17,7 @@ from tests.robustness.damage import FIRST, LOG
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 VALUE = random.Random(1).randbytes(64 << 10)
-ABOVE = pb.Compare(result=pb.Compare.GREATER, target=pb.Compare.VALUE, key=b"lost", value=b"\x00")
+ABOVE = {"result": "GREATER", "target": "VALUE", "key": b"lost", "value": b"\x00"}
 WRITE = pb.RequestOp(request_put=pb.PutRequest(key=b"guarded", value=b"yes"))
 
 
@@ -41,6 +41,8 @@ def test_writes_go_on_though_a_transaction_compares_with_it(three: LocalCluster)
     lose_value(three)
     with channel(three.endpoint("n2")) as opened:
         client = Client(opened)
+        # The next one would go the short way.
+        assert not client.txn(compare=[{**ABOVE, "key": b"none"}], success=[WRITE]).succeeded
         with pytest.raises(grpc.RpcError, match="etcdserver: request timed out"):
             client.txn(compare=[ABOVE], success=[WRITE])
         client.put(key=b"lost", value=VALUE[::-1])
