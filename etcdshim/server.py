@@ -81,7 +81,7 @@ from racos.node.settings.identity import identify
 from racos.storage.ballast import NO_SPACE
 from racos.storage.descriptors import TooFew, for_clients, raise_limit
 from racos.storage.disk import Disk, OsDisk
-from racos.storage.identity import IdentityError
+from racos.storage.identity import IdentityError, is_about_identity
 from racos.storage.log import LogError
 from racos.tls.credentials import Credentials
 
@@ -324,8 +324,9 @@ def _refuse_group(config: NodeConfig, group: BaseExceptionGroup[BaseException]) 
 
 def _die(config: NodeConfig, error: BaseException) -> None:
     """Going on could break a promise: stop at once, nothing more is acknowledged."""
-    if isinstance(error, OSError):  # the log's disk: nothing else here fails for good
-        reason = f"the log cannot be written: {error.strerror or error}"
+    if isinstance(error, OSError):  # nothing else here fails for good
+        what = error.filename if is_about_identity(error) else "the log"
+        reason = f"{what} cannot be written: {error.strerror or error}"
     elif isinstance(error, LogError | ShelfError):
         reason = str(error)
     elif isinstance(error, MemberRemoved):

@@ -275,11 +275,23 @@ def _write(directory: str | os.PathLike[str], identity: Identity) -> None:
         fields["data_fragments"] = identity.data_fragments
     if identity.origin:
         fields["origin"] = f"{identity.origin:x}"
-    disk = OsDisk(directory)
+    try:
+        _replace(OsDisk(directory), json.dumps(fields, indent=2).encode() + b"\n")
+    except OSError as error:
+        error.filename = error.filename or os.path.join(directory, _TEMPORARY)
+        raise
+
+
+def is_about_identity(error: OSError) -> bool:
+    """Whether it came from writing that file."""
+    return os.path.basename(str(error.filename)) == _TEMPORARY
+
+
+def _replace(disk: OsDisk, data: bytes) -> None:
     if _TEMPORARY in disk.list():
         disk.remove(_TEMPORARY)
     file = disk.create(_TEMPORARY)
-    file.write_sync([json.dumps(fields, indent=2).encode() + b"\n"], 0)
+    file.write_sync([data], 0)
     file.close()
     disk.rename(_TEMPORARY, IDENTITY_NAME)
     disk.sync_directory()

@@ -7,11 +7,16 @@ import asyncio
 import os
 import shutil
 import time
+from contextlib import suppress
 
+import grpc
 import pytest
 
+from cluster.spec import free_ports
 from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
 from racos.node.disk.free_space import LOOK_SECONDS
+from tests.compat.endpoints import channel
 from tests.robustness.damage import FIRST, LOG
 from tests.robustness.disks import Fault
 from tests.robustness.faults import FaultyCluster, restart, wait_gone
@@ -70,6 +75,19 @@ async def test_nobody_goes_on_with_a_log_that_no_start_would_find(how: str) -> N
             path.unlink()
         await asyncio.to_thread(wait_gone, cluster, cluster.names)
         assert cluster.last_log_line("n1").endswith(f"{path} {how}")
+
+
+def test_a_change_of_the_members_that_cannot_be_noted_names_the_file() -> None:
+    with LocalCluster(1) as cluster:
+        in_the_way = cluster.data_path("n1") / "identity.json.new"
+        in_the_way.mkdir()
+        url = f"http://127.0.0.1:{free_ports(1)[0]}"
+        request = pb.MemberAddRequest(peerURLs=[url], isLearner=True).SerializeToString()
+        with channel(cluster.endpoint("n1")) as opened, suppress(grpc.RpcError):
+            opened.unary_unary("/etcdserverpb.Cluster/MemberAdd")(request, timeout=20)
+        wait_gone(cluster, ["n1"])
+        told = f"racos: n1: stopped: {in_the_way} cannot be written: Is a directory"
+        assert cluster.last_log_line("n1") == told
 
 
 async def until_it_ends(cluster: LocalCluster, load: Load) -> list[str]:
