@@ -109,6 +109,9 @@ class BareMajority:
             machines.sort(key=lambda each: not absent.knows(each.member_id))
         for machine in machines:
             self._stop_if_spare(machine)
+        if self._world.options.cold:
+            for machine in self._running():
+                machine.kill(power=True, why="power of all")
 
     def _stop_if_spare(self, machine: GrowingMachine) -> None:
         self.down.append(machine)

@@ -128,6 +128,7 @@ class Options:
     indexes: int = 0  # nodes with the real index; the others have a shelf in memory
     cache_bytes: int = 256 << 10  # of values in a node's memory
     part_bytes: int = 512 << 10  # of a state on its way to another node
+    cold: int = 0  # 1: at the heal the power of all fails, so the quorum has nothing but its disks
     live_within: float = 12.0  # after the heal everything must be settled in this time
 
     def on(self, fault: str) -> bool:
@@ -227,7 +228,8 @@ def draw(seed: int) -> Options:
     elif lanes.random() < 0.5:
         options = replace(options, lane_off_after_break=options.suspect_after)  # as servers do
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
-    return _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
+    options = _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
+    return _chilled(options)
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -471,6 +473,13 @@ def _hanging(options: Options) -> Options:
     if random.Random(f"hang {options.seed}").random() >= 0.15:
         return options
     return replace(options, faults=(*options.faults, "hang"))
+
+
+def _chilled(options: Options) -> Options:
+    """In a part of the worlds with faults, what only the dead had synced is known to nobody."""
+    if random.Random(f"cold {options.seed}").random() >= 0.3 or not options.faults:
+        return options
+    return replace(options, cold=1)
 
 
 def _stretched(options: Options) -> Options:

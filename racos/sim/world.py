@@ -242,6 +242,8 @@ class World:
         for machine in self.machines:
             if machine.lane not in core:
                 machine.kill(power=True, why="never to come back")
+            elif self.options.cold and not machine.rotten:  # a start might refuse that disk
+                machine.kill(power=True, why="power of all")
         self._core = core
         for lane in core:
             machine = self.machines[lane]
