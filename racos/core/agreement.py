@@ -147,15 +147,30 @@ class Agreement:
 
     def say_zero(self, slot: Slot) -> None:
         """STATE(s, 0, 0): nothing of this slot is here, and it should not hold up the others."""
-        if slot.decided is not None or slot.promised_state >= 0 or slot.recorded:
+        if slot.decided is not None or slot.promised_state >= 0 or slot.round <= self.silent_upto:
             return
-        if slot.round <= self.silent_upto:
+        if slot.recorded:
+            self._say_one_late(slot)
             return
         if self._window.vetoless(slot.round) >> self.me & 1 and not slot.phases[0].zeros:
             return  # all the others may have said 1, and so decided
         slot.promised_state = 0
         self._say_state(slot, 0, 0)
         self.statistics["says_zero"] += 1
+
+    def _say_one_late(self, slot: Slot) -> None:
+        """The batch was written down as decided, with no STATE, and a crash has taken the decision.
+        Whoever knows it may be gone, and the others too few without this one: rule 1, late."""
+        payload = slot.payload
+        assert payload is not None, "it is recorded"
+        if not payload.coded:
+            self.accept(slot, payload, self.quorum.share(self.me, 1))
+        elif share := self._wanted_first(slot, slot.stored):
+            self._want(slot, share)  # this is called again as long as the slot holds others up
+            return
+        slot.promised_state = 0
+        self._say_state(slot, 0, 1)
+        self.statistics["stores"] += 1
 
     def _say_state(self, slot: Slot, phase: int, value: int) -> None:
         held = slot.held.get(self.me, 0)

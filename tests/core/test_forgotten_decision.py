@@ -1,0 +1,59 @@
+"""Who took a batch from the history has said nothing about its slot. If a crash takes the decision
+from all that come back, it has to: they may be too few without it."""
+
+from __future__ import annotations
+
+import pytest
+
+from racos.core.messages import PayRecord
+from racos.core.noting import Noting
+from tests.core.world import World
+
+
+def without_vetoes(world: World, away: range) -> None:
+    """Until the rounds are those of an epoch in which the absent have none."""
+    for number in range(4 * world.rounds_max):
+        world.propose(0, b"filler %d" % number)
+        world.settle(0.1)
+    replica = world.nodes[0].replica
+    assert replica.window.vetoless(replica.window.round) == sum(1 << lane for lane in away)
+
+
+@pytest.mark.parametrize("has_veto", [True, False], ids=["veto", "no veto"])
+@pytest.mark.parametrize("coded", [True, False], ids=["coded", "inline"])
+@pytest.mark.parametrize(("total", "faults"), [(3, 1), (5, 2)])
+def test_it_is_decided_again(monkeypatch, total, faults, coded, has_veto):
+    world = World(total, faults, total - faults, rounds_max=8, lane_off_after=99 if has_veto else 0.3)
+    world.takes_vetoes = world.keeps_lanes_off = not has_veto
+    away = range(total - faults, total)
+    world.settle(0.1)
+
+    def stop(lanes):
+        for lane in lanes:
+            world.nodes[lane].crash()
+
+    def start(lanes, seconds=1.0):
+        for lane in lanes:
+            world.nodes[lane].start()
+        world.settle(seconds)
+
+    if not has_veto:
+        stop(away)
+        without_vetoes(world, away)
+        start(away)
+    stop(away)
+    monkeypatch.setattr(Noting, "due", lambda *_: None)  # as for some tens of milliseconds
+    position = world.propose(0, b"acknowledged", coded)
+    world.settle(0.5)
+    assert world.acknowledged == position
+    start(away, 0.5)
+    for lane in away:
+        written = [each for each in world.nodes[lane].log if isinstance(each, PayRecord)]
+        assert (written[-1].payload.descriptor, written[-1].says_one) == (b"acknowledged", False)
+
+    stop(range(total))
+    monkeypatch.undo()
+    start(range(faults, total), 3.0)
+    for node in world.alive():
+        assert (position, b"acknowledged") in node.applied
+    world.check_coverage()
