@@ -146,7 +146,8 @@ class Agreement:
                 self.advance(slot)
 
     def say_zero(self, slot: Slot) -> None:
-        """STATE(s, 0, 0): nothing of this slot is here, and it should not hold up the others."""
+        """STATE(s, 0, 0): nothing of this slot is here, and it should not hold up the others.
+        Who finds that it has the batch after all says 1."""
         if slot.decided is not None or slot.promised_state >= 0 or slot.round <= self.silent_upto:
             return
         if slot.recorded:

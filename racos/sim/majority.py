@@ -137,7 +137,12 @@ class BareMajority:
         members = self._newest()
         serving = {each.id for each in members.positions if each is not None}
         serving.update(each.occupant.id for each in members.followers if each.wants_vote)
-        steps = 3 if self._has_values(members) else 2
+        steps = 3
+        if not self._has_values(members):  # nobody is rebuilt without them
+            steps = 2
+            serving -= {each and each.id for each in members.positions}.difference(
+                each.member_id for each in self._voters(members)
+            )
         for probe in probes:
             machine = probe.machine
             if machine.member_id in serving and not machine.is_away and probe.steps < steps:

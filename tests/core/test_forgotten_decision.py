@@ -23,7 +23,8 @@ def without_vetoes(world: World, away: range) -> None:
 @pytest.mark.parametrize("coded", [True, False], ids=["coded", "inline"])
 @pytest.mark.parametrize(("total", "faults"), [(3, 1), (5, 2)])
 def test_it_is_decided_again(monkeypatch, total, faults, coded, has_veto):
-    world = World(total, faults, total - faults, rounds_max=8, lane_off_after=99 if has_veto else 0.3)
+    off_after = 99 if has_veto else 0.3
+    world = World(total, faults, total - faults, rounds_max=8, lane_off_after=off_after)
     world.takes_vetoes = world.keeps_lanes_off = not has_veto
     away = range(total - faults, total)
     world.settle(0.1)

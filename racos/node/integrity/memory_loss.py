@@ -100,7 +100,10 @@ class Silence:
         vow, progress = self._replica.vow, self.progress
         if vow.upto is None or progress is None:
             return f"upto_round=unknown: {vow.awaited()}"
-        return f"upto_round={vow.upto} round={progress.applied} missing={progress.missing}"
+        text = f"upto_round={vow.upto} round={progress.applied} missing={progress.missing}"
+        if self._healer.has_older_codes:
+            text += ": until all large values are coded anew"
+        return text
 
     def _end(self) -> None:
         memory: Memory = self._replica.vow.kept()
