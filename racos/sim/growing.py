@@ -10,7 +10,8 @@ Where disks rot or are lost, that is on one member at a time. There are three vo
 and nobody leaves unless the others can do without that disk as well.
 
 Verified as in other worlds: what is said, voted and decided, in each generation by itself; that the
-order of commands explains every answer; watches; equal states; progress after the heal.
+order of commands explains every answer; watches; equal states; progress after the heal, first of a
+bare majority (racos.sim.majority).
 
 Not verified here: which fragments lie where (racos.sim.checks.durability); instead all values are
 read in the end, by every member.

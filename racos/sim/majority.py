@@ -135,14 +135,11 @@ class BareMajority:
 
     def _unserved(self, probes: Sequence[Probe]) -> Iterator[str]:
         members = self._newest()
-        serving = {each.id for each in members.positions if each is not None}
+        if self._has_values(members):
+            steps, serving = 3, {each.id for each in members.positions if each is not None}
+        else:  # and nobody is rebuilt without them
+            steps, serving = 2, {each.member_id for each in self._voters(members)}
         serving.update(each.occupant.id for each in members.followers if each.wants_vote)
-        steps = 3
-        if not self._has_values(members):  # nobody is rebuilt without them
-            steps = 2
-            serving -= {each and each.id for each in members.positions}.difference(
-                each.member_id for each in self._voters(members)
-            )
         for probe in probes:
             machine = probe.machine
             if machine.member_id in serving and not machine.is_away and probe.steps < steps:
