@@ -2,12 +2,18 @@
 
 import pytest
 
+from etcdshim.accounts.access import Access
+from etcdshim.accounts.tokens import SimpleTokens
+from etcdshim.api.header import Headers
+from etcdshim.api.plain import plain_routes
 from etcdshim.api.services import Services
+from etcdshim.limits import Limits
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import GrpcError
 from racos.errors import RequestTimedOut
-from tests.etcdshim.fakes import Server
+from tests.etcdshim.fakes import FakeCall, Server
+from tests.etcdshim.test_auth import DENIED, Guarded
 
 LOST = {"key": b"lost", "target": "VALUE", "value": b"m"}
 ABOVE = {**LOST, "result": "GREATER"}
@@ -64,3 +70,24 @@ async def test_it_times_out_and_writes_nothing(fields):
 async def test_what_is_known_without_the_bytes_is_done(guard):
     server = await with_a_lost_value()
     assert (await server.txn(pb.TxnRequest(compare=[guard], success=WRITE))).succeeded
+
+
+async def test_a_member_that_may_be_behind_does_not_take_it_the_short_way():
+    backend = (await with_a_lost_value()).backend
+    access = Access(backend, SimpleTokens(backend))
+    route = plain_routes(backend, Limits(), Headers(backend), access)["/etcdserverpb.KV/Txn"]
+
+    class Taken(FakeCall):
+        message = pb.TxnRequest(compare=[ABOVE], success=WRITE).SerializeToString()
+        rest = ()
+
+    assert not route.call(Taken())
+
+
+async def test_nothing_is_loaded_for_one_who_may_not_read_it():
+    server = Guarded(backend=Losing(inline_limit=10))
+    await server.put(b"lost", b"z" * 20)
+    await server.set_up()
+    request = pb.TxnRequest(compare=[ABOVE], success=WRITE)
+    assert await server.refusal("KV/Txn", request, token=await server.log_in("ann")) == DENIED
+    server.services.close()
