@@ -5,8 +5,10 @@ from __future__ import annotations
 
 import pytest
 
-from racos.core.messages import PayRecord
+from racos.core.messages import Payload, PayRecord, Skip, StateRecord
 from racos.core.noting import Noting
+from racos.core.recovery import Recovered
+from tests.core.test_replica import hear, make
 from tests.core.world import World
 
 
@@ -58,3 +60,25 @@ def test_it_is_decided_again(monkeypatch, total, faults, coded, has_veto):
     for node in world.alive():
         assert (position, b"acknowledged") in node.applied
     world.check_coverage()
+    round_ = position // total
+    for lane in away:
+        log = world.nodes[lane].log
+        said = StateRecord(0, round_, round_, 0, 1)
+        (at,) = [at for at, each in enumerate(log) if type(each) is StateRecord and each == said]
+        stored = [each for each in log[:at] if isinstance(each, PayRecord)]
+        assert any(each.held for each in stored if (each.lane, each.round) == (0, round_))
+
+
+@pytest.mark.parametrize("coded", [True, False], ids=["coded", "inline"])
+def test_it_says_so_once_and_not_without_its_share(coded):
+    past = Recovered(3)
+    past.add(PayRecord(1, 0, Payload(b"batch", coded), 0, says_one=False))
+    replica = make(recovered=past)
+    hear(replica, 2, Skip(0, -1, 0), Skip(2, -1, 0))
+    written = []
+    for step in range(100):
+        replica.tick(0.01 * step)
+        effects = replica.take_effects()
+        replica.persisted(effects.token)
+        written += [each for each in effects.records if isinstance(each, StateRecord)]
+    assert [each for each in written if each.value] == [StateRecord(1, 0, 0, 0, 1)] * (not coded)

@@ -4,6 +4,7 @@ import pytest
 
 from etcdshim.accounts.access import Access
 from etcdshim.accounts.tokens import SimpleTokens
+from etcdshim.api import compared_values
 from etcdshim.api.header import Headers
 from etcdshim.api.plain import plain_routes
 from etcdshim.api.services import Services
@@ -70,6 +71,15 @@ async def test_it_times_out_and_writes_nothing(fields):
 async def test_what_is_known_without_the_bytes_is_done(guard):
     server = await with_a_lost_value()
     assert (await server.txn(pb.TxnRequest(compare=[guard], success=WRITE))).succeeded
+
+
+async def test_a_member_catches_up_again_after_a_while(monkeypatch):
+    monkeypatch.setattr(compared_values, "CURRENT_SECONDS", 0.0)
+    server = await with_a_lost_value()
+    await server.txn(pb.TxnRequest(compare=[{**ABOVE, "key": b"none"}], success=WRITE))
+    server.backend.is_current = False
+    with pytest.raises(GrpcError, match="request timed out"):
+        await server.txn(pb.TxnRequest(compare=[ABOVE], success=WRITE))
 
 
 async def test_a_member_that_may_be_behind_does_not_take_it_the_short_way():

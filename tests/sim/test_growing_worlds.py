@@ -79,6 +79,15 @@ def test_a_disk_goes_bad_meanwhile(fault, seed, seen):
     assert outcome.counts["generations"]
 
 
+@pytest.mark.parametrize(("faults", "cuts"), [((), 1), (("grow",), 2)])
+def test_a_cold_quorum_has_nothing_but_its_disks(faults, cuts):
+    """Where members change, the bare majority has had that cut before."""
+    lines = []
+    options = replace(world(0, calls=20), faults=faults, cold=1)
+    assert not isinstance(run_one(options, lines.append), Failure)
+    assert len({line.split()[0] for line in lines if line.endswith("power of all")}) == cuts
+
+
 def test_bursts_that_are_refused_at_once_do_not_multiply() -> None:
     options = replace(world(0), clients=8, bursts=1.0, reads=0.0)
     events, record = Events(), Record()

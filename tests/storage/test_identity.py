@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import stat
@@ -11,15 +12,27 @@ from pathlib import Path
 
 import pytest
 
+from racos.storage.disk import OsFile
 from racos.storage.identity import (
     DirectoryLock,
     Identity,
     IdentityError,
     Member,
     check_or_create,
+    is_about_identity,
     read_identity,
 )
 from tests.processes import running
+
+
+def test_a_write_that_finds_the_disk_full_names_its_file(tmp_path, monkeypatch):
+    def full(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(OsFile, "write_sync", full)
+    with pytest.raises(OSError, match="No space") as caught:
+        check_or_create(tmp_path, member_id=1, cluster_id=2, name="n1")
+    assert is_about_identity(caught.value)
 
 
 def test_created_once_then_checked(tmp_path: Path) -> None:
