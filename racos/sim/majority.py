@@ -1,7 +1,7 @@
 """A bare majority in a world whose members change: while as many are down as may be, and before
 any change under way has come to its end, the others serve.
 
-In half of the worlds one member has been down for long by then, and those go first whom it knows.
+In some worlds one member has been down for long by then, and those go first whom it knows.
 
 Who is a member changes meanwhile, so nothing is asked in advance: whoever is not served in time is
 held against the newest table that a running machine knows then.
