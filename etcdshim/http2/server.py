@@ -15,6 +15,7 @@ from etcdshim.http2.head import Head
 from etcdshim.http2.http1 import Http1Connection
 from etcdshim.http2.stream import HttpStream
 from etcdshim.rpc.counts import Traffic
+from racos.listeners import stop_listening
 
 _log = logging.getLogger("etcdshim.http2")
 
@@ -68,8 +69,7 @@ class Server:
 
     async def stop(self, grace: float) -> None:
         """Refuse new connections, let calls end for `grace` seconds, then end them."""
-        for server in self._servers:
-            server.close()
+        await stop_listening(self._servers)
         for connection in list(self._connections):
             connection.drain()
         await self._ended(grace)

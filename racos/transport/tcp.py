@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from racos.listeners import stop_listening
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -184,8 +185,7 @@ class Mesh:
         for task in dialers:
             task.cancel()
         await asyncio.gather(*dialers, return_exceptions=True)
-        for server in self._servers:
-            server.close()
+        await stop_listening(self._servers)
         for incoming in list(self._accepted):
             incoming.transport.abort()
         for outgoing in list(self._dialled):
@@ -459,10 +459,9 @@ class Mesh:
 
     def _incoming_opened(self, incoming: Incoming) -> None:
         unknown = sum(other.lane is None for other in self._accepted)
+        self._accepted.add(incoming)  # until it is lost, which `close` waits for
         if self._closing or unknown >= _UNKNOWN_CONNECTIONS_MAX:
             incoming.transport.abort()
-        else:
-            self._accepted.add(incoming)
 
     def _settle_origin(self, theirs: int) -> int:
         """The own one, after a peer has told its."""

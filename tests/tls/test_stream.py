@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from racos.listeners import stop_listening
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
@@ -90,7 +91,7 @@ async def serving(credentials: Credentials) -> AsyncIterator[Server]:
     try:
         yield server
     finally:
-        listener.close()
+        await stop_listening([listener])
         for transport in list(server.open):
             transport.abort()
         async with asyncio.timeout(5):

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import gc
 import logging
 import socket
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -414,17 +413,19 @@ def test_every_other_member_needs_an_address() -> None:
         )
 
 
-@pytest.fixture
-def forgotten() -> Iterator[None]:
-    """What the test's loop has forgotten is found here, and not when some later test runs."""
-    yield
-    for _ in range(3):
-        gc.collect()
+@pytest.mark.parametrize("moment", range(6))
+async def test_a_closed_node_has_hung_up_on_a_caller_whenever_that_came(moment: int) -> None:
+    ports = free_ports(1)
+    node = Node(0, ports)
+    await node.mesh.start()
+    with socket.create_connection(("127.0.0.1", ports[0]), timeout=5) as caller:
+        for _ in range(moment):
+            await asyncio.sleep(0)
+        await node.mesh.close()
+        with contextlib.suppress(ConnectionResetError):
+            assert caller.recv(1) == b""  # the loop stands still meanwhile
 
 
-# asyncio's own loop forgets what it accepts while a server closes; production's does not.
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.usefixtures("forgotten")
 async def test_a_node_that_closes_while_a_peer_arrives_ends_all_the_same() -> None:
     """Whatever moment of the peer's arrival the end falls into."""
     for moment in range(60):

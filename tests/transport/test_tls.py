@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from racos.listeners import stop_listening
 from racos.tls.credentials import Credentials
 from racos.transport.handshake import Address
 from tests.tls.pki import Pki
@@ -151,4 +152,4 @@ async def test_whoever_answers_with_something_else_is_dialled_again() -> None:
                 await calls.get()
     finally:
         await node.mesh.close()
-        server.close()
+        await stop_listening([server])

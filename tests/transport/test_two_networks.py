@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from racos.listeners import stop_listening
 from racos.tls.credentials import Credentials
 from racos.transport.handshake import Self
 from racos.transport.twofold import COPIES_BYTES_MAX, LARGE_BYTES
@@ -63,8 +64,8 @@ class Relay:
     async def close(self) -> None:
         self._closing = True
         self.open.set()
-        for server in self._servers:
-            server.close()
+        await stop_listening(self._servers)
+        await asyncio.sleep(0)  # `accept` notes who has just come
         self.tear()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await asyncio.sleep(0.01)  # what was torn ends

@@ -1,13 +1,16 @@
 """A server that stops: what clients have sent is answered, and none of them holds it up."""
 
 import asyncio
+import socket
 import struct
+from contextlib import suppress
 
 import pytest
 from google.protobuf.wrappers_pb2 import BytesValue
 
 from etcdshim.http2 import frames, receipt
 from etcdshim.http2.frames import ACK, DATA, GOAWAY, PING, WINDOW_MAX, frame, window_update
+from etcdshim.http2.server import Server
 from etcdshim.rpc.asgi import GrpcApp, GrpcLimits
 from etcdshim.rpc.listen import serve
 from etcdshim.rpc.wire import frame as message
@@ -121,3 +124,17 @@ async def test_a_client_that_reads_nothing_does_not_hold_up_the_end():
         served.stop.set()
         await served.stopped()
         assert len(served.service.calls) < 21
+
+
+@pytest.mark.parametrize("moment", range(6))
+async def test_a_client_that_arrives_just_then_does_not_hold_it_up(moment):
+    listener = socket.create_server(("127.0.0.1", 0))
+    server = Server(None, None, window=1 << 20, streams_max=1)
+    await server.start([listener])
+    with socket.create_connection(listener.getsockname(), timeout=PATIENCE) as client:
+        for _ in range(moment):
+            await asyncio.sleep(0)
+        async with asyncio.timeout(PATIENCE):
+            await server.stop(FOR_EVER)
+        with suppress(ConnectionResetError):
+            assert client.recv(1) == b""
