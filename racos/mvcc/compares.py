@@ -74,6 +74,16 @@ def needs_bytes(compare: Compare) -> bool:
     return compare.result in _ORDERING and compare.target == _VALUE
 
 
+def key_with(index: KeyIndex, compares: Iterable[Compare], value: CodedValue) -> bytes | None:
+    """The first key that the guards are about and that has this value, however it is coded."""
+    for compare in compares:
+        for kvs in _parts(index, compare):
+            for kv in kvs:
+                if isinstance(kv.value, CodedValue) and kv.value.digest == value.digest:
+                    return kv.key
+    return None
+
+
 def _parts(index: KeyIndex, compare: Compare) -> Iterable[Sequence[KeyValue]]:
     """The versions that a guard is about; one empty part if there is none. The first part may
     decide, as it does when the guard says that there is no key at all."""

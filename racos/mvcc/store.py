@@ -56,6 +56,7 @@ from racos.mvcc.command import (
     unsigned,
 )
 from racos.mvcc.compaction import Compactor
+from racos.mvcc.compares import key_with
 from racos.mvcc.digest import StateDigest
 from racos.mvcc.encoding import (
     ACCOUNTS,
@@ -97,6 +98,7 @@ from racos.mvcc.txn import (
     count_if_few,
     is_read_only,
     leaves_of,
+    ordering_guards,
     orders_values,
     ranges_of,
     values_needed,
@@ -368,6 +370,11 @@ class Store:
         if isinstance(command, ByUser) and not self._admits(command):
             return ()
         return tuple(dict.fromkeys(values_needed(self._index, txn)))
+
+    def key_compared(self, command: Command, value: CodedValue) -> bytes | None:
+        """Whose value that is, of the `values_needed` for the command."""
+        txn = unsigned(command)
+        return key_with(self._index, ordering_guards(txn), value) if isinstance(txn, Txn) else None
 
     def _admits(self, command: ByUser | Signed) -> bool:
         """Whether its caller may do all of that: else nothing is prepared, or done together."""

@@ -3,6 +3,8 @@ and the way out that the manual gives works."""
 
 import errno
 
+import pytest
+
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Range, Txn
 from racos.node.common import KEY_BYTES, shown_key
@@ -124,6 +126,30 @@ def test_a_decided_guard_that_waits_for_a_value_is_named_and_nothing_piles_up(mo
     for lane in range(3):
         found = [cluster.value(lane, key) for key in (b"guarded", b"behind", b"late")]
         assert found == [b"yes", b"it", None]
+
+
+def above_zero(key, end=b""):
+    return Compare(CompareResult.GREATER, CompareTarget.VALUE, key, b"\x00", end)
+
+
+@pytest.mark.parametrize(
+    "txn",
+    [
+        Txn((above_zero(b"k0"), above_zero(b"k3")), (), ()),
+        Txn((above_zero(b"k", b"l"),), (), ()),
+        Txn((above_zero(b"k0"),), (Txn((above_zero(b"k3"),), (), ()),), ()),
+    ],
+    ids=["a later guard", "a range", "a nested guard"],
+)
+def test_of_all_compared_keys_the_one_without_its_value_is_named(monkeypatch, txn):
+    cluster = filled(5)
+    for lane in range(3):
+        place = cluster.driver(lane).catalog.held_places()[3][2]
+        bad_sector(monkeypatch, cluster, lane, place, errno.ENOMEM)
+    cluster.submit(0, txn._replace(failure=(Put(b"guarded", b"no"),)))
+    cluster.run(7.5)
+    waits = [line for line in cluster.reports if line.startswith("apply.waits")]
+    assert ["key='k3'" in line for line in waits] == [True] * 3
 
 
 def test_a_key_in_a_report_is_cut_where_it_says_so():

@@ -5,10 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeAlias
 
+from racos.errors import RequestTimedOut
 from racos.mvcc.command import CodedValue
 
 Done = Callable[[bytes | Exception], None]
 Loaded: TypeAlias = dict[CodedValue, bytes]  # verified
+
+
+class ValueTimedOut(RequestTimedOut):
+    """Tells who has asked for several which one has not come."""
+
+    def __init__(self, value: CodedValue) -> None:
+        super().__init__()
+        self.value = value
 
 
 class OneReader:

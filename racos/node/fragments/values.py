@@ -24,7 +24,7 @@ from racos.node.fragments.demand import Demand
 from racos.node.fragments.local import Found, LocalFragments, sound
 from racos.node.fragments.order import Done as Done
 from racos.node.fragments.order import Loaded as Loaded
-from racos.node.fragments.order import ManyReaders, OneReader, Order
+from racos.node.fragments.order import ManyReaders, OneReader, Order, ValueTimedOut
 from racos.node.fragments.parcels import Parcels
 from racos.node.growth.codes import Codes
 from racos.node.log.catalog import Catalog
@@ -47,12 +47,12 @@ _PARCEL_VALUES_MIN = 3
 PARCEL_VALUE_BYTES_MAX = 32 << 10
 
 
-class TooFewFragments(RequestTimedOut):
+class TooFewFragments(ValueTimedOut):
     """Time is up, though every member has answered. To a client that is a timeout like any other:
     one of them may be unable to read just now."""
 
-    def __init__(self, found: int, needed: int) -> None:
-        super().__init__()
+    def __init__(self, value: CodedValue, found: int, needed: int) -> None:
+        super().__init__(value)
         self.found, self.needed = found, needed
 
 
@@ -526,8 +526,9 @@ class Values:
         waiters = fetch.waiters
         while waiters and self.now >= waiters[0].until:
             is_known = not (fetch.answering or fetch.coming or self._untapped(fetch))
-            found, needed = len(fetch.have), self._codes.of(fetch.value.round).data
-            error = TooFewFragments(found, needed) if is_known else RequestTimedOut()
+            value = fetch.value
+            found, needed = len(fetch.have), self._codes.of(value.round).data
+            error = TooFewFragments(value, found, needed) if is_known else ValueTimedOut(value)
             waiters.popleft().done(error)
 
     def _ask_again(self, fetch: _Fetch) -> None:

@@ -38,8 +38,8 @@ from racos.mvcc.preparation import Preparation
 from racos.mvcc.removal import KEYS_PER_STEP
 from racos.mvcc.store import Store
 from racos.mvcc.sums import Mark
-from racos.mvcc.txn import ordering_guards
 from racos.node.common import shown_key
+from racos.node.fragments.order import ValueTimedOut
 from racos.node.fragments.values import Load
 from racos.node.requests.batcher import Reply
 
@@ -74,6 +74,7 @@ class Applier:
         "_load",
         "_loaded",
         "_loading",
+        "_missed",
         "_named",
         "_preparation",
         "_prepared",
@@ -114,6 +115,7 @@ class Applier:
         self._compared: Compared | None = None  # of the next command, if that needs values
         self._loaded: Mapping[CodedValue, bytes] = _NOTHING
         self._loading = False
+        self._missed: CodedValue | None = None  # the one that did not come, while it is stuck
         self._named = -1  # the batch of which the operator has heard that it waits
         self._preparation: Preparation | None = None  # of the next command, once it has begun
         self._prepared = 0  # keys worked out since `run` began, or more
@@ -175,12 +177,11 @@ class Applier:
                 if not reply.done():
                     reply.set_exception(RequestTimedOut())
         position, commands, _, start, _ = batches[0]
-        if position == self._named:
+        if position == self._named or self._missed is None:
             return ""
         self._named = position
-        txn = unsigned(cast(Command, commands[start]))
-        assert isinstance(txn, Txn), "nothing else needs values"
-        key = shown_key(ordering_guards(txn)[0].key)
+        txn = cast(Command, commands[start])
+        key = shown_key(self.store.key_compared(txn, self._missed) or b"")
         return (
             f"apply.waits position={position} key={key}: a transaction compares with a value that "
             "cannot be read, and all later writes wait for it"
@@ -333,6 +334,7 @@ class Applier:
         """If they did not, `run` asks again: nothing behind may overtake."""
         self._loading = False
         self.stuck = isinstance(outcome, RequestTimedOut)
+        self._missed = outcome.value if isinstance(outcome, ValueTimedOut) else None
         if isinstance(outcome, Corrupt):
             raise outcome  # the state cannot go on without these bytes
         if not isinstance(outcome, Exception):
