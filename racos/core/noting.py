@@ -23,12 +23,14 @@ COMMON_SECONDS = 0.06  # in the place of NOTE_SECONDS if nothing does, or a comm
 
 
 class Noting:
-    """Of one life of a replica; `start` is the frontier that its log knows."""
+    """Of one life of a replica; `start` is the frontier that its log knows. It waits so many
+    `times` as long as usual."""
 
-    __slots__ = ("_common", "_lanes", "_noted_at", "_ones", "_start")
+    __slots__ = ("_common", "_lanes", "_noted_at", "_ones", "_start", "_times")
 
-    def __init__(self, start: int, now: float, lanes: int = 1) -> None:
+    def __init__(self, start: int, now: float, lanes: int = 1, times: float = 1.0) -> None:
         self._lanes = lanes
+        self._times = times
         self._common = inf  # the frontier at which all members make a record
         self._start = start
         self._ones: list[int] = []
@@ -49,7 +51,7 @@ class Noting:
             return None
         if frontier < self._common and len(self._ones) < NOTE_BATCHES:
             patience = NOTE_SECONDS if often and self._common == inf else COMMON_SECONDS
-            if now - self._noted_at < patience:
+            if now - self._noted_at < patience * self._times:
                 return None
         record = AppliedRecord(self._start, frontier, tuple(self._ones))
         self._start, self._ones, self._noted_at, self._common = frontier, [], now, inf

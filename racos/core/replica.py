@@ -117,7 +117,7 @@ class Replica:
         self._rejected: list[tuple[int, Payload]] = []
         self._serves: list[tuple[int, int]] = []
         self._early: dict[int, tuple[int, Pay]] = {}
-        self._noting = Noting(past.frontier, now, settings.quorum.total)
+        self._noting = Noting(past.frontier, now, settings.quorum.total, settings.late_notes)
         self.notes_often = True  # the driver says whether it needs that: see `Noting.due`
         self._handed_out = -1  # the frontier when the driver had all batches below it
         self._reservations: list[tuple[int, int]] = []  # (token, upto)

@@ -31,3 +31,4 @@ class Settings(NamedTuple):
     clock_drift: float = 0.0
     owes_leases: bool = False  # an earlier life may have granted some
     lane_off_after_break: float = inf  # of its connection, while others write: switch the lane off
+    late_notes: float = 1.0  # times the waits of `racos.core.noting`

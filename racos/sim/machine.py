@@ -304,6 +304,7 @@ class Machine:
                 lane_off_after_break=options.lane_off_after_break,
                 clock_drift=options.drift,
                 owes_leases=self._owes_leases,
+                late_notes=options.late_notes,
             ),
             self._codec if quorum is self.quorum else Codec(quorum.data, quorum.total),
             World(

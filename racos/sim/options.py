@@ -129,6 +129,7 @@ class Options:
     cache_bytes: int = 256 << 10  # of values in a node's memory
     part_bytes: int = 512 << 10  # of a state on its way to another node
     cold: int = 0  # 1: at the heal the power of all fails, so the quorum has nothing but its disks
+    late_notes: float = 1.0  # times as long as usual does a log not hear what was decided
     live_within: float = 12.0  # after the heal everything must be settled in this time
 
     def on(self, fault: str) -> bool:
@@ -476,10 +477,12 @@ def _hanging(options: Options) -> Options:
 
 
 def _chilled(options: Options) -> Options:
-    """In a part of the worlds with faults, what only the dead had synced is known to nobody."""
-    if random.Random(f"cold {options.seed}").random() >= 0.3 or not options.faults:
+    """In a part of the worlds with faults, what only the dead had synced is known to nobody. In
+    half of them decisions are noted late, so that the cut takes many."""
+    source = random.Random(f"cold {options.seed}")
+    if source.random() >= 0.3 or not options.faults:
         return options
-    return replace(options, cold=1)
+    return replace(options, cold=1, late_notes=source.choice((1.0, 1.0, 10.0, 25.0)))
 
 
 def _stretched(options: Options) -> Options:

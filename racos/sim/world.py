@@ -273,7 +273,7 @@ class World:
         leases = Leases(self.record.calls, model.leases.lives, times, rates)
         # Where logs keep next to nothing, a node that lags takes a state and starts again on it.
         restarted = any(machine.installed for machine in self.machines)
-        calm = not self.options.faults and not restarted
+        calm = not (self.options.faults or self.options.cold or restarted)
         leases.check(calm=calm)
         self._judge_archives(model, calm=calm)
         self._count_leases(model.leases)
@@ -527,6 +527,8 @@ class World:
 
     def started(self, lane: int) -> None:
         """On what its disk had, or on a state that it took from another."""
+        if (driver := self.machines[lane].driver) is not None:
+            self.bounds.started(lane, driver)
         self._see_soon(lane)
 
     def _see_soon(self, lane: int) -> None:

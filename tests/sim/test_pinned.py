@@ -180,6 +180,32 @@ PINNED = [
         "flush_seconds=0.3,part_bytes=5000",
         id="a-lost-zero-about-many-rounds-was-learnt-eight-at-a-time",
     ),
+    pytest.param(
+        912001447,
+        "data=1,seconds=2,calls=300,faults=loss+power+kill+storm+sync_error,fault_every=2,"
+        "clients=8,holders=2,ttl=2,think=0.002,keys=5,reads=0.7,large=0,compactions=0.01,"
+        "delay=0.0001,turn=0.002,loss=0.2,duplicate=0.5,rounds_max=8,part_bytes=300,cold=1,"
+        "late_notes=25",
+        id="a-holder-of-history-said-nothing-after-a-power-cut",
+    ),
+    pytest.param(
+        912000119,  # a false alarm of the checker
+        "nodes=2,faults_max=0,calls=300,fault_every=0.2,clients=2,watchers=2,holders=4,ttl=2,"
+        "think=0.1,keys=2,reads=0.7,swaps=0.8,large=0,large_bytes=20000,compactions=0.05,"
+        "turn=0.0005,loss=0.2,duplicate=0.5,segment_bytes=16384,history_bytes=16384,"
+        "grace_seconds=0.5,rounds_max=32,suspect_after=0.5,lane_off_after=0.3,flush_seconds=0.3,"
+        "cold=1",
+        id="the-cut-at-the-heal-was-taken-for-calm",
+    ),
+    pytest.param(
+        910000187,
+        "seconds=6,calls=500,faults=power+slow_disk+full,fault_every=0.1,clients=4,watchers=4,"
+        "think=0.001,keys=5,reads=0.2,bursts=0.3,swaps=0.8,large=0,large_bytes=20000,"
+        "compactions=0.05,delay=0.0001,sync=0.003,timer=0.04,loss=0.2,duplicate=0.5,"
+        "segment_bytes=262144,rounds_max=4,lane_off_after_break=0.25,flush_seconds=0.3,"
+        "part_bytes=300,cold=1,late_notes=25",
+        id="slots-that-a-start-replayed-were-taken-for-a-window",
+    ),
 ]
 
 

@@ -45,14 +45,20 @@ def _slots_ahead(driver: Driver) -> int:
     return len(replica.agreement.open) if isinstance(replica, QueueReplica) else 0
 
 
+def _highest_slot(driver: Driver) -> int:
+    return max(driver.replica.window.slots, default=0)
+
+
+_REACH = Queue(
+    "rounds from frontier to highest slot",
+    _of_lanes(lambda r: max(r.window.slots, default=0) // r.quorum.total - r.window.round),
+    lambda d: 9 * d.replica.settings.rounds_max + 1,
+)
+
 QUEUES = (
     Queue("slots ahead", _slots_ahead, lambda d: d.replica.settings.rounds_max + 1),
     Queue("open slots", lambda d: len(d.replica.window.slots), _window_max),
-    Queue(
-        "rounds from frontier to highest slot",
-        _of_lanes(lambda r: max(r.window.slots, default=0) // r.quorum.total - r.window.round),
-        lambda d: 9 * d.replica.settings.rounds_max + 1,
-    ),
+    _REACH,
     Queue(
         "early batches",
         _of_lanes(lambda r: len(r._early)),
@@ -118,6 +124,13 @@ class Bounds:
 
     def __init__(self) -> None:
         self.highest: dict[str, int] = {}  # what was seen at most
+        self._replayed: dict[int, int] = {}  # by lane: the highest slot that its life began with
+
+    def started(self, lane: int, driver: Driver) -> None:
+        """Where notes are late, lives end before their first one, and each begins with the slots of
+        all of them."""
+        if driver.replica.settings.late_notes > 1:
+            self._replayed[lane] = _highest_slot(driver)
 
     def look(self, lane: int, driver: Driver) -> None:
         """At a moment between two turns."""
@@ -126,6 +139,8 @@ class Bounds:
             if size > self.highest.get(name, -1):
                 self.highest[name] = size
             if size > limit_of(driver):
+                if name == _REACH.name and _highest_slot(driver) <= self._replayed.get(lane, -1):
+                    continue
                 raise Violation("P-13", f"n{lane} has {size} {name}; limit {limit_of(driver)}")
         replica = driver.replica
         window, known = replica.window, driver.catalog.past.end
