@@ -296,7 +296,7 @@ class Driver:
         if self.healer.queue:
             self._heal(now)
         if self._background.due_at is not None:
-            self._background.turn(now, self._frontier, self.guests.most_advanced)
+            self._background.turn(now, self._frontier, self.guests.ahead_of)
         self.wake_at = min(self.wake_at, self._outbound.due)
         if self.checkpoint.durable():  # last, as nobody waits for it
             self.wake_at = now

@@ -22,7 +22,7 @@ from racos.mvcc.command import (
 from racos.mvcc.errors import Compacted
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.log.cleaner import Space
-from racos.node.peers.state_transfer import CHUNK_BYTES
+from racos.node.peers.state_transfer import CHUNK_BYTES, Sender
 from racos.node.peers.wire import StateChunk, StateRequest, decode
 from racos.storage.log import LogError
 from tests.node.cluster import Cluster
@@ -360,6 +360,36 @@ def test_a_node_that_needs_a_value_which_is_gone_takes_the_state(before: int) ->
     assert cluster.driver(1).applier.waiting > 0
     cluster.run(12.0, lambda: bool(cluster.installed) and settled(cluster))
     assert cluster.installed == [1]
+    assert len(digests(cluster)) == 1
+    assert_readable(cluster, range(5))
+
+
+@pytest.mark.parametrize("say_so", [True, False], ids=["they say so", "of an earlier version"])
+@pytest.mark.parametrize("away", [2, 3])
+@pytest.mark.slow
+def test_several_that_need_such_a_value_do_not_wait_for_each_other(monkeypatch, away, say_so):
+    if not say_so:
+        never = property(lambda _: False, lambda *_: None)
+        monkeypatch.setattr(Sender, "is_stuck", never)
+    total = 2 * away + 1
+    cluster = Cluster(total, away, away + 1, space=Space(grace_seconds=0.5), segment_bytes=SEGMENT)
+    cluster.run(0.5)
+    for lane in range(away):
+        cluster.crash(lane)
+    cluster.do(away, Put(b"k0", large(50)))
+    guard = Compare(CompareResult.LESS, CompareTarget.VALUE, b"k0", b"zzz")
+    cluster.do(away, Txn((guard,), (Put(b"guarded", b"yes"),), ()))
+    overwrite(cluster, 1)
+    compact(cluster)
+    cluster.run(2.0)
+    for lane in cluster.alive():
+        cluster.driver(lane).keeper.catalog.free(1 << 62)
+    forget_cached(cluster)
+    for lane in range(away):
+        cluster.start(lane)
+    cluster.run(8.0 if say_so else 20.0, lambda: len(cluster.installed) == away)
+    assert sorted(cluster.installed) == [*range(away)]
+    cluster.run(3.0, lambda: settled(cluster))
     assert len(digests(cluster)) == 1
     assert_readable(cluster, range(5))
 

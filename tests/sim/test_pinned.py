@@ -206,6 +206,16 @@ PINNED = [
         "part_bytes=300,cold=1,late_notes=25",
         id="slots-that-a-start-replayed-were-taken-for-a-window",
     ),
+    pytest.param(
+        914000069,
+        "nodes=4,data=3,seconds=6,"
+        "faults=reorder+one_way+reset+power+slow_disk+sync_error+pause+full,clients=40,watchers=2,"
+        "holders=2,think=0.002,keys=2,reads=0.2,deadline=0.004,batch=2,large=0.4,"
+        "large_bytes=600,compactions=0.01,delay=0.0001,sync=0.0001,timer=0.04,loss=0.01,"
+        "duplicate=0.1,segment_bytes=262144,rounds_max=32,suspect_after=0.1,lane_off_after=1,"
+        "part_bytes=300,cold=1,late_notes=25",
+        id="two-that-lacked-a-compared-value-asked-each-other-for-a-state",
+    ),
 ]
 
 

@@ -101,12 +101,15 @@ class Guests:
             self.known[peer] = Guest()
         return True
 
-    def most_advanced(self) -> int | None:
-        """Of these and those of the agreement, the one that has applied most."""
+    def ahead_of(self, position: int) -> list[int]:
+        """Of these and those of the agreement, all that are heard and know of decisions beyond the
+        position; who knows most comes first."""
         peers = self._driver.replica.peers
-        best = peers.most_advanced(self._clock())
-        guest = self._beyond(0 if best is None else peers.frontiers[best])
-        return best if guest is None else guest
+        heard = ((1 << peers.total) - 1) & ~(peers.suspected(self._clock()) | 1 << peers.me)
+        known = {peer: peers.frontiers[peer] for peer in bits(heard)}
+        known |= {peer: guest.frontier for peer, guest in self._there() if self.linked >> peer & 1}
+        ahead = [peer for peer, frontier in known.items() if frontier > position]
+        return sorted(ahead, key=known.__getitem__, reverse=True)
 
     def _beyond(self, frontier: int) -> int | None:
         """Of these that are there and can be asked, the one that has applied most, if that is

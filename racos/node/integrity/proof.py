@@ -90,8 +90,9 @@ class Proof:
                 self._show()
             else:
                 self._hide()
-        for peer in bits(comparison.right & connected):
-            self._keeper.receiver.replace(peer, self._applier.position)
+        receiver = self._keeper.receiver
+        if (peer := receiver.next_of(bits(comparison.right & connected))) is not None:
+            receiver.replace(peer, self._applier.position)
 
     def trust(self, other: Proof) -> None:
         """The same state, as another one has judged it."""

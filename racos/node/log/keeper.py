@@ -332,9 +332,9 @@ class Background:
         if self.due_at is None:
             self.due_at = now
 
-    def turn(self, now: float, frontier: int, most_advanced: Callable[[], int | None]) -> None:
+    def turn(self, now: float, frontier: int, ahead_of: Callable[[int], list[int]]) -> None:
         """Do some, if it is the moment. All slots below `frontier` are with the applier.
-        `most_advanced`: the peer that has applied most."""
+        `ahead_of(position)`: the peers that have decided more, the furthest first."""
         applier, checkpoint = self._applier, self._checkpoint
         is_closed = applier.between_batches and applier.position == checkpoint.position
         if not is_closed and self.due_at is not None and now - self.due_at < PATIENCE_SECONDS:
@@ -342,8 +342,9 @@ class Background:
         self.due_at = None
         checkpoint.tick(now, is_closed=is_closed)
         applied = applier.position if applier.waiting else frontier
+        self._keeper.sender.is_stuck = applier.stuck
         if applier.stuck:
-            self._keeper.stuck(most_advanced(), applied)
+            self._keeper.stuck(self._keeper.receiver.next_of(ahead_of(applied)), applied)
         self._keeper.tick(now, applied, is_closed=is_closed)
         if self._damage is not None and is_closed and not self._keeper.is_cramped:
             self._damage.tick(now)

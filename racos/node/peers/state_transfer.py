@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import struct
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, Protocol
 
@@ -50,6 +50,7 @@ PATIENCE_SECONDS = 0.3  # somebody may remember more
 ANSWER_SECONDS = 1.0  # then the question is repeated
 GIVE_UP_SECONDS = 4.0  # without an answer: somebody else
 AVOID_SECONDS = 2.0  # so that others are asked first, if there are any
+STUCK_SECONDS = 5.0  # likewise; if all are stuck, each is asked so often
 
 _REFERENCES = struct.Struct("<I")
 _OWN = (
@@ -88,6 +89,7 @@ class Sender:
         "_rests_until",
         "_sessions",
         "_shelf",
+        "is_stuck",
         "now",
         "part_bytes",
         "sent_bytes",
@@ -104,6 +106,7 @@ class Sender:
             partial(Prefetch, common, catalog.reading)
         )
         self._rests_until = 0.0
+        self.is_stuck = False  # this replica cannot apply what comes next, maybe for good
         self.now = 0.0
         self.sent_bytes = 0
 
@@ -120,6 +123,8 @@ class Sender:
         session = self._sessions.get(peer)
         if not request.after and (session is None or session.number != request.number):
             self.end(peer)
+            if self.is_stuck:
+                return StateChunk(request.number, 0, (), last=False)
             if not self._has_place() or not self._catalog.all_applied:
                 return None
             self._shelf.commit(self._log.last_sequence)
@@ -348,6 +353,11 @@ class Receiver:
         """Whether this replica needs a state, and the last one did not fit on its disk."""
         return self.room.is_lacking(self.now, is_taking=self.active)
 
+    def next_of(self, peers: Iterable[int]) -> int | None:
+        """Whose turn it is: one that has not failed, or longest ago. Nobody can see from outside
+        whether a peer has a state to give, and two that have none would ask each other for ever."""
+        return min(peers, key=lambda peer: self._avoid.get(peer, 0.0), default=None)
+
     def behind(self, peer: int, message: Behind, frontier: int) -> bool:
         """A peer was asked for history that it has forgotten. True if that is news: the state is
         taken only when this replica has not got any further for a moment."""
@@ -399,11 +409,7 @@ class Receiver:
             return
         if taking.complete is not None or any(key <= taking.after for key, _ in chunk.entries):
             return
-        if not chunk.frontier or (taking.frontier and chunk.frontier != taking.frontier):
-            self._abandon("it has forgotten what it sent", avoid_seconds=0.0)
-            return
-        if taking.replaces is not None and chunk.frontier < taking.replaces:
-            self._abandon("it is behind this one", avoid_seconds=0.0)
+        if self._is_in_vain(taking, chunk):
             return
         if chunk.whole and chunk.offset != len(taking.pieces):
             return
@@ -427,6 +433,16 @@ class Receiver:
             self._write(taking)  # else all of it waits in memory
             if self._taking is taking:
                 self._ask(taking)
+
+    def _is_in_vain(self, taking: _Taking, chunk: StateChunk) -> bool:
+        """Whether the attempt has ended with that answer."""
+        if not chunk.frontier and not chunk.last:
+            self._abandon("it cannot apply what is decided", avoid_seconds=STUCK_SECONDS)
+        elif not chunk.frontier or (taking.frontier and chunk.frontier != taking.frontier):
+            self._abandon("it has forgotten what it sent", avoid_seconds=0.0)
+        elif taking.replaces is not None and chunk.frontier < taking.replaces:
+            self._abandon("it is behind this one", avoid_seconds=0.0)
+        return self._taking is None
 
     def _write(self, taking: _Taking) -> None:
         """What has come, as far as the log allows. The attempt may end here, well or not."""

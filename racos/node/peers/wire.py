@@ -110,7 +110,7 @@ class StateChunk(NamedTuple):
     """A part of the state in which all slots below `frontier`, and no others, are applied."""
 
     number: int
-    frontier: int  # 0: forgotten here, begin again
+    frontier: int  # 0: forgotten here, begin again; and if not `last`, with another member
     entries: tuple[tuple[bytes, bytes], ...]  # ascending keys
     last: bool
     whole: int = 0  # if not 0, the one entry has a piece of a value with so many bytes
