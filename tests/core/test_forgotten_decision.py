@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from racos.core.messages import Hold, Payload, PayRecord, Skip, StateRecord
+from racos.core.messages import Payload, PayRecord, Skip, StateRecord
 from racos.core.noting import Noting
 from racos.core.recovery import Recovered
 from tests.core.test_replica import hear, make
@@ -75,12 +75,14 @@ def test_it_says_so_once_and_not_without_its_share(coded):
     past.add(PayRecord(1, 0, Payload(b"batch", coded), 0, says_one=False))
     replica = make(recovered=past)
     hear(replica, 2, Skip(0, -1, 0), Skip(2, -1, 0))
-    written, sent = [], []
+    written = []
     for step in range(100):
         replica.tick(0.01 * step)
         effects = replica.take_effects()
         replica.persisted(effects.token)
-        written += [each for each in effects.records if isinstance(each, StateRecord)]
-        sent += [each for _, each in effects.sends if isinstance(each, Hold)]
-    assert [each for each in written if each.value] == [StateRecord(1, 0, 0, 0, 1)] * (not coded)
-    assert sent == [Hold(1, 0, 0, 0b001)] * (not coded)  # else it does not count as a holder
+        for each in effects.records:
+            if isinstance(each, PayRecord):
+                written.append(("share", each.held))
+            elif isinstance(each, StateRecord) and each.value:
+                written.append(each)
+    assert written == [("share", 0b001), StateRecord(1, 0, 0, 0, 1)] * (not coded)
