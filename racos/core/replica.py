@@ -495,8 +495,10 @@ class Replica:
     def _undecided(self, sender: int, message: State | Vote, slots: list[Slot]) -> list[Slot]:
         """The message's undecided slots; for decided ones the sender is told the decision."""
         window = self.window
-        if message.last > window.round + 8 * self.settings.rounds_max:
-            return slots  # far beyond what this replica can follow: it will catch up by asking
+        # Far beyond what this replica can follow: it will catch up by asking. But nobody repeats
+        # its own promises, which may be there after a crash has taken many decisions.
+        if message.last > window.round + 8 * self.settings.rounds_max and sender != self.me:
+            return slots
         for round_ in range(message.first, message.last + 1):
             position = window.position(round_, message.lane)
             value = window.value_at(position)

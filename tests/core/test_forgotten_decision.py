@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from racos.core.messages import Payload, PayRecord, Skip, StateRecord
+from racos.core.messages import UNSURE, Ask, Payload, PayRecord, Skip, State, StateRecord, Vote
 from racos.core.noting import Noting
 from racos.core.recovery import Recovered
 from tests.core.test_replica import hear, make
@@ -86,3 +86,20 @@ def test_it_says_so_once_and_not_without_its_share(coded):
             elif isinstance(each, StateRecord) and each.value:
                 written.append(each)
     assert written == [("share", 0b001), StateRecord(1, 0, 0, 0, 1)] * (not coded)
+
+
+def test_an_own_vote_counts_however_far_the_frontier_has_fallen_back():
+    """Nobody else can say it again, and a bare majority would wait for it for ever."""
+    past = Recovered(3)
+    past.add(StateRecord(1, 100, 100, 0, 0))
+    replica = make(recovered=past)
+    effects = hear(replica, 1, State(1, 100, 100, 0, 1, 0b010))
+    vote = Vote(1, 100, 100, 0, UNSURE)
+    sent = []
+    for step in range(100):
+        replica.persisted(effects.token)
+        replica.tick(0.01 * step)
+        effects = replica.take_effects()
+        sent += [message for _, message in effects.sends]
+    assert vote in sent
+    assert (1, vote) in hear(replica, 1, Ask(0)).sends
