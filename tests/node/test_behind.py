@@ -364,15 +364,10 @@ def test_a_node_that_needs_a_value_which_is_gone_takes_the_state(before: int) ->
     assert_readable(cluster, range(5))
 
 
-@pytest.mark.parametrize("say_so", [True, False], ids=["they say so", "of an earlier version"])
-@pytest.mark.parametrize("away", [2, 3])
-@pytest.mark.slow
-def test_several_that_need_such_a_value_do_not_wait_for_each_other(monkeypatch, away, say_so):
-    if not say_so:
-        never = property(lambda _: False, lambda *_: None)
-        monkeypatch.setattr(Sender, "is_stuck", never)
-    total = 2 * away + 1
-    cluster = Cluster(total, away, away + 1, space=Space(grace_seconds=0.5), segment_bytes=SEGMENT)
+def back_without_a_compared_value(total: int, away: int) -> Cluster:
+    """The first lanes were away while a guard compared a value that has been compacted since."""
+    space = Space(grace_seconds=0.5)
+    cluster = Cluster(total, total // 2, total // 2 + 1, space=space, segment_bytes=SEGMENT)
     cluster.run(0.5)
     for lane in range(away):
         cluster.crash(lane)
@@ -387,11 +382,31 @@ def test_several_that_need_such_a_value_do_not_wait_for_each_other(monkeypatch, 
     forget_cached(cluster)
     for lane in range(away):
         cluster.start(lane)
+    return cluster
+
+
+@pytest.mark.parametrize("say_so", [True, False], ids=["they say so", "of an earlier version"])
+@pytest.mark.parametrize("away", [2, 3])
+@pytest.mark.slow
+def test_several_that_need_such_a_value_do_not_wait_for_each_other(monkeypatch, away, say_so):
+    if not say_so:
+        never = property(lambda _: False, lambda *_: None)
+        monkeypatch.setattr(Sender, "is_stuck", never)
+    cluster = back_without_a_compared_value(2 * away + 1, away)
     cluster.run(8.0 if say_so else 20.0, lambda: len(cluster.installed) == away)
     assert sorted(cluster.installed) == [*range(away)]
     cluster.run(3.0, lambda: settled(cluster))
     assert len(digests(cluster)) == 1
     assert_readable(cluster, range(5))
+
+
+@pytest.mark.slow
+def test_one_that_has_stopped_is_not_asked_for_the_state():
+    cluster = back_without_a_compared_value(5, 1)
+    cluster.run(2.0)
+    cluster.pause(1)
+    cluster.run(5.0, lambda: bool(cluster.installed))
+    assert cluster.installed == [0]
 
 
 def test_an_index_from_before_the_state_was_taken_is_told_in_one_line() -> None:

@@ -3,8 +3,10 @@
 import pytest
 
 from racos.core.messages import Ask
-from racos.mvcc.command import Put
+from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Txn
+from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log.cleaner import Space
 from racos.storage.segment import segment_name
 from tests.node.growing import Growing
 from tests.node.test_growing import agreed
@@ -37,3 +39,27 @@ def test_the_last_voter_gets_a_damaged_descriptor_from_the_one_that_leaves():
     disk.overwrite(segment_name(place.segment), bytes(content))
     assert cluster.run(9.0, agreed(cluster, 1)), cluster.describe()
     assert cluster.value(1, b"a") == LARGE
+
+
+@pytest.mark.slow
+def test_a_voter_that_lacks_a_compared_value_takes_the_state_of_a_learner():
+    cluster = Growing(3, space=Space(grace_seconds=0.5))
+    learner = cluster.add(1, wants_vote=False)
+    cluster.run(2.0)
+    cluster.crash(3)
+    cluster.do(1, Put(b"a", LARGE))
+    guard = Compare(CompareResult.GREATER, CompareTarget.VALUE, b"a", b"\x00")
+    cluster.do(1, Txn((guard,), (Put(b"a", b"guarded"),), ()))
+    cluster.do(1, Put(b"b", b"later"))
+    cluster.do(1, Compact(cluster.driver(1).store.revision))
+    cluster.run(2.0)
+    for driver in map(cluster.driver, (1, 2, learner)):
+        driver.keeper.catalog.free(1 << 62)  # as after more log than is kept
+        driver.values.cache = ValueCache(0)
+    cluster.start(3)
+    assert cluster.run(2.0, lambda: cluster.driver(3).applier.waiting > 1)
+    for other in (1, 2):
+        cluster.split(3, other)
+    revision = cluster.driver(1).store.revision
+    assert cluster.run(8.0, lambda: cluster.driver(3).store.revision == revision)
+    assert any(line.count("state.taken from_lane=3") for line in cluster.reports)

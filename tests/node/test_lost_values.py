@@ -150,6 +150,10 @@ def test_of_all_compared_keys_the_one_without_its_value_is_named(monkeypatch, tx
     cluster.run(7.5)
     waits = [line for line in cluster.reports if line.startswith("apply.waits")]
     assert ["key='k3'" in line for line in waits] == [True] * 3
+    # None of them has a state to give: in five seconds each of the three asks the other two once.
+    before = len(cluster.reports)
+    cluster.run(5.0)
+    assert 3 <= sum(line.startswith("state.taking") for line in cluster.reports[before:]) <= 6
 
 
 def test_a_key_in_a_report_is_cut_where_it_says_so():

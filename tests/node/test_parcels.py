@@ -6,7 +6,7 @@ from racos.errors import RequestTimedOut, ServerStopped, TooManyRequests
 from racos.mvcc.command import Put, Range
 from racos.node.fragments import values as fetching
 from racos.node.fragments.cache import ValueCache
-from racos.node.fragments.order import ManyReaders
+from racos.node.fragments.order import ManyReaders, ValueTimedOut
 from racos.node.fragments.parcels import PARCEL_BYTES
 from racos.node.growth.recoder import Recoder
 from racos.node.peers import wire
@@ -203,7 +203,7 @@ def test_values_that_nobody_gives_time_out(background):
     outcomes = begin(cluster, stored(cluster), background)
     assert not cluster.driver(1).rests
     cluster.run(5.5)
-    assert [type(each) for each in outcomes] == [RequestTimedOut]
+    assert [type(each) for each in outcomes] == [ValueTimedOut]
 
 
 def test_a_member_that_stops_answers_who_waits():
