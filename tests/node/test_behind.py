@@ -403,9 +403,10 @@ def test_several_that_need_such_a_value_do_not_wait_for_each_other(monkeypatch, 
 @pytest.mark.slow
 def test_one_that_has_stopped_is_not_asked_for_the_state():
     cluster = back_without_a_compared_value(5, 1)
-    cluster.run(2.0)
     cluster.pause(1)
-    cluster.run(5.0, lambda: bool(cluster.installed))
+    cluster.run(4.5)
+    cluster.driver(0).replica.peers.frontiers[1] = 1 << 20  # as if its last word had been that
+    cluster.run(2.5, lambda: bool(cluster.installed))
     assert cluster.installed == [0]
 
 

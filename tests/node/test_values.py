@@ -22,6 +22,7 @@ from racos.mvcc.command import (
     Txn,
 )
 from racos.node.fragments.demand import Demand
+from racos.node.fragments.order import ValueTimedOut
 from racos.node.fragments.values import Timing, ValueCache
 from racos.node.log.catalog import Catalog
 from racos.node.peers.wire import FragmentReply, FragmentRequest
@@ -98,7 +99,7 @@ def test_who_joins_a_fetch_has_a_deadline_of_its_own() -> None:
     cluster.run(3.0)
     values.load(value, late.append)
     cluster.run(2.1)
-    assert [type(each) for each in early] == [RequestTimedOut]
+    assert [type(each) for each in early] == [ValueTimedOut]
     assert not late
     cluster.heal()
     cluster.run(0.5)
@@ -115,7 +116,7 @@ def test_a_fetch_that_nobody_waits_for_any_more_ends() -> None:
         values.load(value, outcomes.append)
         cluster.run(1.0)
     cluster.run(5.0)
-    assert [type(each) for each in outcomes] == [RequestTimedOut] * 3
+    assert [type(each) for each in outcomes] == [ValueTimedOut] * 3
     assert not values._fetches
     assert not values.foreground
 
