@@ -97,7 +97,8 @@ class LeaseService:
         if lease is None:
             response.TTL = _MISSING
             return response
-        response.TTL = int(lease.remaining)
+        # For etcd some time has always passed; the clock here goes by milliseconds.
+        response.TTL = min(int(lease.remaining), max(lease.ttl - 1, 0))
         response.grantedTTL = lease.ttl
         if request.keys:  # only then was the caller's right to them checked
             response.keys.extend(lease.keys)
