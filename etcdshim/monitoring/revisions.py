@@ -23,6 +23,7 @@ from racos.mvcc.timeline import Found, Moment
 PATH: Final = "/racos/revision"
 
 _JSON: Final = "application/json"
+_UP_SECONDS: Final = 0.000999  # times are cut off at milliseconds, and the later one must stay so
 _PLUS: Final = re.compile(r"(?<=\d) (?=\d\d:?\d\d$)")  # of a zone, as queries decode it
 
 
@@ -79,7 +80,7 @@ def _described(at: float, found: Found) -> dict[str, object]:
         "at": text_of(at),
         "revision": found.best,
         "before": _moment(found.low),
-        "after": _moment(found.high),
+        "after": _moment(found.high._replace(at=found.high.at + _UP_SECONDS)),
         "clock_error": None if found.error < 0 else round(found.error, 6),
     }
 

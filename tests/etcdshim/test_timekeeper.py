@@ -230,6 +230,15 @@ async def test_it_is_told_as_json(guarded: tuple[str, Guarded]) -> None:
     assert (await ask(address, "/racos/other"))[0] == 404
 
 
+async def test_the_time_lies_between_the_two_that_are_told(world, guarded) -> None:
+    world.wall += 0.0004
+    await world.pass_time(1)
+    _, _, body = await ask(guarded[0], "/racos/revision?at=2027-01-15T08:00:02.0002Z")
+    told = json.loads(body)
+    assert told["before"]["time"] == "2027-01-15T08:00:01.000Z"
+    assert told["after"]["time"] == "2027-01-15T08:00:02.001Z"
+
+
 async def test_users_have_to_say_who_they_are(guarded: tuple[str, Guarded]) -> None:
     address, server = guarded
     await server.set_up()
