@@ -104,9 +104,9 @@ class Guests:
     def ahead_of(self, position: int) -> list[int]:
         """Of these and those of the agreement, all that are heard and know of decisions beyond the
         position; who knows most comes first."""
-        peers = self._driver.replica.peers
-        heard = ((1 << peers.total) - 1) & ~(peers.suspected(self._clock()) | 1 << peers.me)
-        known = {peer: peers.frontiers[peer] for peer in bits(heard)}
+        driver = self._driver
+        others = driver.live(self._clock()) & ~(1 << driver.me)
+        known = {peer: driver.replica.peers.frontiers[peer] for peer in bits(others)}
         known |= {peer: guest.frontier for peer, guest in self._there() if self.linked >> peer & 1}
         ahead = [peer for peer, frontier in known.items() if frontier > position]
         return sorted(ahead, key=known.__getitem__, reverse=True)
