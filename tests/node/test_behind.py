@@ -410,6 +410,14 @@ def test_one_that_has_stopped_is_not_asked_for_the_state():
     assert cluster.installed == [0]
 
 
+def test_only_those_that_are_ahead_are_asked_and_the_furthest_first():
+    cluster = forgetful(5, 2, 3)
+    cluster.run(0.5)
+    driver = cluster.driver(0)
+    driver.replica.peers.frontiers[:] = [99, 10, 11, 9, 30]
+    assert driver.guests.ahead_of(10) == [4, 2]
+
+
 def test_an_index_from_before_the_state_was_taken_is_told_in_one_line() -> None:
     """The log never had what was taken over: a start without that index must not go on."""
     cluster = forgetful()

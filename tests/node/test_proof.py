@@ -11,6 +11,7 @@ from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, P
 from racos.mvcc.encoding import LIVE, decode_record, encode_record
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.log.cleaner import Space
+from racos.node.peers.state_transfer import Sender
 from racos.node.peers.wire import Hello
 from tests.node.cluster import Cluster
 
@@ -155,6 +156,19 @@ def test_a_record_that_changed_at_rest_is_found_and_the_state_replaced():
     assert sums(cluster) == 1
     assert told(cluster, "state.wrong the index does not add up")
     assert told(cluster, "state.proven")
+
+
+@pytest.mark.slow
+def test_a_wrong_state_is_replaced_though_the_first_two_give_none(monkeypatch):
+    cluster = filled(5)
+    mute, answer = [cluster.driver(lane).keeper.sender for lane in (0, 1)], Sender.answer
+    monkeypatch.setattr(
+        Sender, "answer", lambda self, *asked: None if self in mute else answer(self, *asked)
+    )
+    spoil(cluster.shelves[4])
+    cluster.run(20.0, lambda: bool(cluster.installed))
+    assert cluster.installed == [4]
+    assert len(told(cluster, "no answer")) == 2
 
 
 def test_a_record_that_changes_while_it_runs_is_found():

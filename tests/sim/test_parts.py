@@ -318,6 +318,27 @@ def _small_world() -> World:
     return world
 
 
+def test_a_far_slot_passes_only_if_a_start_with_late_notes_had_it() -> None:
+    for late_notes in (1.0, 10.0):
+        world = World(Options(0, seconds=0.2, calls=5, late_notes=late_notes))
+        world.run()
+        driver = next(machine.driver for machine in world.machines if machine.driver is not None)
+        window, bounds = driver.replica.window, Bounds()
+        far = window.position(window.round + 10 * world.options.rounds_max, 0)
+        window.open(far)
+        bounds.started(0, driver)
+        if late_notes > 1:
+            bounds.look(0, driver)
+            window.open(far + 1)
+        with pytest.raises(Violation, match="rounds from frontier"):
+            bounds.look(0, driver)
+
+
+def test_some_worlds_with_a_last_power_cut_note_late_and_no_others() -> None:
+    drawn = {(options.cold, options.late_notes) for options in map(draw, range(100))}
+    assert drawn == {(0, 1.0), (1, 1.0), (1, 10.0), (1, 25.0)}
+
+
 def test_a_queue_over_its_limit_is_told() -> None:
     world = _small_world()
     machine = next(machine for machine in world.machines if machine.driver is not None)
