@@ -13,6 +13,7 @@ from racos.client import Client, ClientTls
 from racos.client.calls import Unsent
 from racos.client.connection import Connection
 from racos.client.lease import Lease
+from racos.listeners import stop_listening
 from tests.client import virtual
 from tests.timing import assert_time
 
@@ -52,6 +53,7 @@ async def linked(address):
         try:
             yield link, f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
         finally:
+            await stop_listening([server])
             for writer in link.writers:
                 writer.transport.abort()
 
