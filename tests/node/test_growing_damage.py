@@ -5,7 +5,9 @@ import pytest
 from racos.core.messages import Ask
 from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Txn
 from racos.node.fragments.cache import ValueCache
+from racos.node.growth.recoder import Recoder
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log.catalog import Unreadable
 from racos.node.log.cleaner import Space
 from racos.storage.segment import segment_name
 from tests.node.growing import Growing
@@ -63,3 +65,25 @@ def test_a_voter_that_lacks_a_compared_value_takes_the_state_of_a_learner():
     revision = cluster.driver(1).store.revision
     assert cluster.run(8.0, lambda: cluster.driver(3).store.revision == revision)
     assert any(line.count("state.taken from_lane=3") for line in cluster.reports)
+
+
+def test_one_that_lost_its_disk_is_silent_until_values_are_coded_anew(monkeypatch):
+    """It may have held a fragment of the earlier code, which nobody rebuilds."""
+
+    def failing(*_args, **_more):
+        raise Unreadable
+
+    cluster = Growing(3)
+    cluster.do(1, Put(b"a", LARGE))
+    with monkeypatch.context() as patch:
+        patch.setattr(Recoder, "begin", failing)
+        assert cluster.run(5.0, agreed(cluster, 1, 2, 3, cluster.add(1), cluster.add(1)))
+        cluster.crash(2)
+        cluster.wipe(2)
+        cluster.start(2)
+        cluster.run(12.0)
+        told = [line for line in cluster.reports if " m2 vow." in line]
+        assert told[-1].endswith("missing=0: until all large values are coded anew")
+        assert cluster.driver(2).replica.vow.silent
+    assert cluster.run(9.0, lambda: not cluster.driver(2).replica.vow.silent), cluster.describe()
+    assert cluster.value(2, b"a") == LARGE
