@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import islice
 from math import inf
 
 from racos.erasure.verify import digest
@@ -373,6 +374,8 @@ class Client:
         source = self._source
         if source.random() < self.options.compactions:
             return Compact(max(1, self._revision - source.randrange(10)))
+        if self.options.orders > 0 and source.random() < self.options.orders:
+            return self._draw_txn(number, self._draw_order)
         kind = source.random()
         if kind < 0.6:
             return self.draw_put(number, prev_kv=source.random() < 0.3)
@@ -381,9 +384,12 @@ class Client:
         if self._wants_swap():
             near = source.choice((0, max(0, self._revision - source.randrange(3))))
             return self._bare_swap(self.draw_put(number), near)
+        return self._draw_txn(number, self._draw_compare)
+
+    def _draw_txn(self, number: int, draw_guard: Callable[[], Compare]) -> Txn:
         success = (self.draw_put(number), Range(b"k", b"l", serializable=True))
         failure = (name_delete(self._key(), number, True), Range(self._key()))
-        return name_txn(number, Txn((self._draw_compare(),), success, failure))
+        return name_txn(number, Txn((draw_guard(),), success, failure))
 
     def _wants_swap(self) -> bool:
         return self.options.swaps > 0 and self._source.random() < self.options.swaps
@@ -403,6 +409,16 @@ class Client:
             return Compare(result, CompareTarget.VERSION, self._key(), source.randrange(4))
         literal = b"%d" % source.randrange(len(self._record.calls) + 1)
         return Compare(result, CompareTarget.VALUE, self._key(), literal)
+
+    def _draw_order(self) -> Compare:
+        """Of one key or of all. The literal may be a recent large value, to the last byte."""
+        source, record = self._source, self._record
+        literal = b"%d" % source.randrange(len(record.calls) + 1)
+        if source.random() < 0.3:
+            literal = source.choice([*islice(reversed(record.values.values()), 5)] or [literal])
+        result = source.choice((CompareResult.GREATER, CompareResult.LESS))
+        key, end = source.choice(((self._key(), b""), (b"k", b"l")))
+        return Compare(result, CompareTarget.VALUE, key, literal, end)
 
 
 def _is_allowed(command: Command, caller: Caller, driver: Driver) -> bool:

@@ -39,6 +39,7 @@ from racos.storage.vow import VowFile, Written, open_vow, write_vow
 
 SECRET = b"simulated"
 _WRONG = ("state.differs", "state.wrong")  # such reports are about states that are not equal
+_HIDING = ("shortage", "io_error")  # faults under which more than f nodes find no fragment
 _UNREADABLE = 0.1  # share of the decay
 _SECTOR_BYTES = 512
 _BALLAST_BYTES = 16 << 10  # where disks become full
@@ -334,10 +335,13 @@ class Machine:
 
     def _report(self, text: str) -> None:
         """What the node says to its operator. Nothing here harms a state behind the node's back, so
-        one that it finds wrong is a bug, though it would be replaced."""
+        one that it finds wrong is a bug, though it would be replaced. So is a value that it calls
+        lost: the operator would put it again from a backup."""
         self.reports.append(text)
         if text.startswith(_WRONG) or "does not add up" in text:
             raise Violation("P-8", f"n{self.lane} reports {text}")
+        if text.startswith("heal.lost") and not any(map(self.options.on, _HIDING)):
+            raise Violation("P-7", f"n{self.lane} reports {text}")
 
     def _open_ballast(self) -> None:
         """As `racos.node.disk.datadir` does: a start on a full disk has to write a little, too."""

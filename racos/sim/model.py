@@ -190,7 +190,12 @@ class Model:
         self._changes.append(event)
 
     def _holds(self, compare: Compare) -> bool:
-        kv = self._live.get(compare.key)
+        """For every key of its range; where there is none, as for a missing key."""
+        kvs = [self._live[key] for key in _inside(self._live, compare.key, compare.range_end)]
+        return all(self._holds_for(kv, compare) for kv in kvs or [None])
+
+    @staticmethod
+    def _holds_for(kv: KeyValue | None, compare: Compare) -> bool:
         actual: int | bytes
         if compare.target == CompareTarget.VALUE:
             if kv is None:

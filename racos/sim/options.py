@@ -98,6 +98,7 @@ class Options:
     deadline: float = 0.0  # after which clients give a write up, as its node knows; 0: none
     batch: int = 1000  # commands
     swaps: float = 0.0  # share of transactions that are a compare-and-swap and nothing else
+    orders: float = 0.0  # share of writes whose guard asks if values are greater or less than one
     users: int = 0  # besides root; 0: nobody is asked who they are
     large: float = 0.2  # share of values above the inline limit
     large_bytes: int = 4000
@@ -230,7 +231,7 @@ def draw(seed: int) -> Options:
         options = replace(options, lane_off_after_break=options.suspect_after)  # as servers do
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
     options = _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
-    return _chilled(options)
+    return _ordering(_chilled(options))
 
 
 def _kind(options: Options, source: random.Random) -> Options:
@@ -302,6 +303,17 @@ def _swapping(options: Options) -> Options:
     """In a part of the worlds most transactions are such as take the short way."""
     source = random.Random(f"swaps {options.seed}")
     return replace(options, swaps=0.8) if source.random() < 0.4 else options
+
+
+def _ordering(options: Options) -> Options:
+    """In a part of the worlds with large values, replicas often need them to apply a write."""
+    source = random.Random(f"orders {options.seed}")
+    if source.random() >= 0.1 or not options.large or options.controllers:
+        return options
+    # Long literals make states large: in tiny parts one would take a far node too long.
+    parts = max(options.part_bytes, 5000 if options.far else 0)
+    cache = source.choice((2000, options.cache_bytes))
+    return replace(options, orders=0.4, cache_bytes=cache, part_bytes=parts)
 
 
 def _signed(options: Options) -> Options:

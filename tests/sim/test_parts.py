@@ -339,6 +339,12 @@ def test_some_worlds_with_a_last_power_cut_note_late_and_no_others() -> None:
     assert drawn == {(0, 1.0), (1, 1.0), (1, 10.0), (1, 25.0)}
 
 
+def test_a_value_that_is_called_lost_is_told_unless_reads_fail_everywhere() -> None:
+    World(Options(0, faults=("shortage",))).machines[0]._report("heal.lost position=1")
+    with pytest.raises(Violation, match="n0 reports heal"):
+        World(Options(0, faults=("rot",))).machines[0]._report("heal.lost position=1")
+
+
 def test_a_queue_over_its_limit_is_told() -> None:
     world = _small_world()
     machine = next(machine for machine in world.machines if machine.driver is not None)
