@@ -24,6 +24,7 @@ from racos.node.log.checkpoint import Checkpoint, read_applied, read_configs
 from racos.node.log.cleaner import Cleaner
 from racos.node.log.keeper import Background, Keeper
 from racos.node.log.known_damage import KnownDamage
+from racos.node.log.replay_needs import ReplayNeeds
 from racos.node.log.retention import Retention, read_start
 from racos.node.log.writer import LogWriter
 from racos.node.peers.outbound import Outbound
@@ -79,13 +80,14 @@ def assemble(
     # What the log keeps, and the large values in it.
     keeper = make_keeper(common, options, settings, world.stage, calls.logged)
     values = Values(common, keeper.catalog, options.cache_bytes)
-    healer = Healer(common, keeper.catalog, values, keeper.writer, options.healing)
     # From commands to batches, and from decided batches to the store.
     # Without a vote nothing is coded here: the voter does that who proposes it.
     encoder = BatchEncoder(codec, options.inline_limit if me < quorum.total else sys.maxsize)
     batcher = Batcher(encoder, kit.bounded(options.limits))
     store = Store(shelf, keeper.referred, outdated=values.outdated)
     applier = Applier(store, calls.load, calls.tell, read_applied(shelf).position)
+    needs = ReplayNeeds(common, lambda: applier.compared_at)
+    healer = Healer(common, keeper.catalog, values, keeper.writer, options.healing, needs)
     leases = Leases(
         store.leases,
         me,

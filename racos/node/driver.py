@@ -899,6 +899,7 @@ class Driver:
             self._greet(self._hello._replace(gathers=self.values.demand.is_high))
         # Whatever a member has said that was removed: what it held is gone with it.
         is_full = None not in self.store.members.members.positions
+        self.healer.note_progress(max(self.replica.peers.frontiers), self._background.settled)
         self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)
         self.recoder.tick(now)

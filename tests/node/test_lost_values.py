@@ -10,8 +10,12 @@ from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, P
 from racos.node.common import KEY_BYTES, shown_key
 from racos.node.fragments.cache import ValueCache
 from racos.node.integrity.scrubber import Scrubbing
+from racos.node.log.checkpoint import Checkpoint
+from racos.node.log.cleaner import Space
+from racos.node.peers.state_transfer import Sender
 from racos.storage.segment import segment_name
 from tests.node.cluster import Cluster
+from tests.node.test_behind import back_without_a_compared_value, compact, settled
 from tests.node.test_rot import value
 from tests.node.test_scrubber import QUICK, bad_sector, flip
 
@@ -89,6 +93,80 @@ def test_nothing_is_called_lost_while_a_member_does_not_answer():
     cluster.run(12.0)
     assert cluster.driver(1).healer.statistics().failed > 1
     assert named(cluster) == []
+
+
+def assert_no_alarm(cluster, lane, seconds):
+    """Though the member goes on failing to get its fragments."""
+    cluster.run(seconds)
+    figures = cluster.driver(lane).healer.statistics()
+    assert figures.failed > 1
+    assert (named(cluster), figures.corrupt) == ([], ())
+
+
+@pytest.mark.slow
+def test_what_others_have_compacted_is_not_called_lost_while_their_state_is_awaited(monkeypatch):
+    cluster = back_without_a_compared_value(3, 1)
+    answer, due = Sender.answer, [0.0]
+
+    def slowly(*asked):
+        if cluster.now < due[0]:
+            return None
+        due[0] = cluster.now + 3.0
+        return answer(*asked)
+
+    for lane in (1, 2):
+        cluster.driver(lane).keeper.sender.part_bytes = 100
+    with monkeypatch.context() as patch:
+        patch.setattr(Sender, "answer", slowly)
+        assert_no_alarm(cluster, 0, 25.0)
+        assert cluster.installed == []
+    cluster.run(5.0, lambda: bool(cluster.installed) and settled(cluster))
+    assert (cluster.installed, named(cluster)) == ([0], [])
+
+
+@pytest.mark.slow
+def test_nor_while_it_has_not_dropped_what_it_knows_to_be_compacted(monkeypatch):
+    cluster = Cluster(3, 1, 2, space=Space(grace_seconds=0.5))
+    cluster.run(0.5)
+    cluster.crash(0)
+    cluster.do(1, Put(b"k", value(0, 300)))
+    cluster.do(1, Put(b"k", b"small"))
+    cluster.do(1, Put(b"any", b"other write"))
+    compact(cluster)
+    cluster.run(2.0)
+    for driver in map(cluster.driver, (1, 2)):
+        driver.keeper.catalog.free(1 << 62)
+        driver.values.cache = ValueCache(0)
+    with monkeypatch.context() as patch:
+        patch.setattr(Checkpoint, "_compact_some", lambda _: True)  # as in a very large store
+        cluster.start(0)
+        assert_no_alarm(cluster, 0, 25.0)
+    cluster.run(25.0)
+    assert settled(cluster)
+    assert named(cluster) == []
+
+
+def test_nor_what_was_compacted_while_it_was_looked_for():
+    cluster = filled(1)
+    rebuilt = lose(cluster, 1)
+    cluster.run(6.0)
+    cluster.do(0, Put(b"k0", b"small"))
+    cluster.do(0, Put(b"any", b"other write"))
+    compact(cluster)
+    cluster.run(6.0)
+    assert (rebuilt.healer.statistics().failed, named(cluster)) == (2, [])
+    assert not rebuilt.healer._attempts, "nothing would ever take it out"
+
+
+@pytest.mark.slow
+def test_what_all_wait_for_is_called_lost_though_nobody_applies_anything():
+    cluster = filled(1)
+    rebuilt = lose(cluster, 1)
+    cluster.submit(0, Txn((above_zero(b"k0"),), (Put(b"guarded", b"yes"),), ()))
+    cluster.run(25.0)
+    assert all(cluster.driver(lane).applier.stuck for lane in range(3))
+    assert len(rebuilt.healer.statistics().corrupt) == 1
+    assert ["key='k0'" in line for line in named(cluster)] == [True] * 2
 
 
 def test_what_could_not_be_read_for_a_while_is_still_rebuilt(monkeypatch):

@@ -216,6 +216,14 @@ PINNED = [
         "part_bytes=300,cold=1,late_notes=25",
         id="two-that-lacked-a-compared-value-asked-each-other-for-a-state",
     ),
+    pytest.param(
+        930000678,
+        "seconds=8,calls=300,messages=20000,faults=duplicate+power_all+wipe,clients=4,watchers=2,"
+        "holders=4,think=0.03,keys=20,reads=0.2,bursts=0.3,orders=0.4,large=0.6,large_bytes=20000,"
+        "compactions=0.05,far=0.02,timer=0.04,loss=0.2,duplicate=0.01,segment_bytes=262144,"
+        "rounds_max=8,lane_off_after=0.1,earlier=1,indexes=3,part_bytes=300,cold=1,late_notes=25",
+        id="two-rebuilt-ones-replayed-a-guard-without-its-value",
+    ),
 ]
 
 

@@ -39,6 +39,7 @@ from racos.node.fragments.rebuild import Fragments, rebuild
 from racos.node.fragments.values import TooFewFragments, Values
 from racos.node.log.catalog import Catalog, Unreadable
 from racos.node.log.prefetch import NotYet, Prefetch
+from racos.node.log.replay_needs import ReplayNeeds
 from racos.node.log.writer import LogWriter
 from racos.node.requests import batch_codec as batches
 
@@ -87,6 +88,8 @@ class Healer:
         "_catalog",
         "_codec",
         "_corrupt",
+        "_decided",
+        "_doubted",
         "_failed",
         "_healed",
         "_healed_bytes",
@@ -97,12 +100,14 @@ class Healer:
         "_pruned",
         "_pruned_bytes",
         "_report",
+        "_settled",
         "_started_at",
         "_values",
         "holdings",
         "limits",
         "me",
         "queue",
+        "replay_needs",
         "syncing",
     )
 
@@ -113,9 +118,11 @@ class Healer:
         values: Values,
         writer: LogWriter,
         limits: Healing,
+        replay_needs: ReplayNeeds,
     ) -> None:
         self.me = common.me
         self.limits = limits
+        self.replay_needs = replay_needs
         self.holdings = Holdings(common.me, catalog)
         self._codec = common.codec
         self._catalog = catalog
@@ -133,7 +140,10 @@ class Healer:
         self._busy: dict[int, int] = {}  # being fetched: their bytes
         self.syncing: deque[tuple[int, int]] = deque()  # (log sequence, position) of healed ones
         self._corrupt: dict[int, str] = {}
-        self._lost: set[int] = set()  # too few fragments were found; they are still tried for
+        # Too few fragments were found: so much was decided when that happened first.
+        self._doubted: dict[int, int] = {}
+        self._lost: set[int] = set()  # and again once that was settled; they are still tried for
+        self._decided = self._settled = 0
         self._failed = self._healed = self._healed_bytes = 0
         self._pruned = self._pruned_bytes = 0
 
@@ -157,6 +167,11 @@ class Healer:
             if self.holdings.found_durable(position) and position not in self._busy:
                 heappush(self.queue, -position)
 
+    def note_progress(self, decided: int, settled: int) -> None:
+        """Below `decided` others may have applied everything. What lies below `settled` will take
+        no more batches out of use here (`Background.settled`)."""
+        self._decided, self._settled = decided, settled
+
     def peer_up(self) -> None:
         """Another replica is there: what failed before may succeed now."""
         for _, position in self._later:
@@ -173,6 +188,7 @@ class Healer:
         self._allowance = min(self._allowance + earned, rate * self.limits.burst_seconds)
         self._load()
         self._see_damage()
+        self._see_deaths()
         # What has failed waits for all else: a few batches that nobody has would take all turns.
         if not self.queue:
             while self._later and self._later[0][0] <= now:
@@ -188,11 +204,20 @@ class Healer:
                 if self.holdings.damaged(position):
                     heappush(self.queue, -position)
 
+    def _see_deaths(self) -> None:
         for position in self._catalog.dead:
+            if position < self._newest_codes or self.holdings.lacked(position):
+                self.replay_needs.died(position)
             self.holdings.dead(position)
-            self._attempts.pop(position, None)
-            self._lost.discard(position)
+            self._forget_failures(position)
         self._catalog.dead.clear()
+        self.replay_needs.tick()
+        self.holdings.needed_again = self.replay_needs.lowest
+
+    def _forget_failures(self, position: int) -> None:
+        self._attempts.pop(position, None)
+        self._doubted.pop(position, None)
+        self._lost.discard(position)
 
     def _load(self) -> None:
         """After a start: what the index names, some at a time."""
@@ -286,8 +311,7 @@ class Healer:
         rebuild(load, self._codec, values, mask, done)
 
     def _keep(self, position: int, record: PayRecord) -> None:
-        self._attempts.pop(position, None)
-        self._lost.discard(position)
+        self._forget_failures(position)
         self.syncing.append((self._append(record), position))
         self._healed += 1
         fragments = record.payload.fragments.values()
@@ -295,6 +319,8 @@ class Healer:
 
     def _not_now(self, position: int, error: Exception) -> None:
         self._failed += 1
+        if position not in self.holdings.missing:  # any more
+            return
         if isinstance(error, Corrupt):
             # No replica has anything better: named once, and never healed. This replica's word
             # (`Holdings.whole`) stays below it, so no surplus above it is pruned anywhere.
@@ -302,12 +328,20 @@ class Healer:
             self._name("heal.corrupt", position, str(error))
             return
         attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
-        if isinstance(error, TooFewFragments) and attempts > 1 and position not in self._lost:
+        if isinstance(error, TooFewFragments):
+            self._doubt(position, error)
+        wait = self.limits.again_seconds * 2 ** min(attempts - 1, 16)
+        heappush(self._later, (self._now + min(wait, self.limits.again_seconds_max), position))
+
+    def _doubt(self, position: int, error: TooFewFragments) -> None:
+        """Once may be chance. And while this replica is behind, the others may have dropped the
+        batch for a compaction that it has yet to do."""
+        if position not in self._doubted:
+            self._doubted[position] = self._decided
+        elif self._settled >= self._doubted[position] and position not in self._lost:
             self._lost.add(position)
             why = f"of a value of this batch all members have {error.found} of the {error.needed}"
             self._name("heal.lost", position, f"{why} fragments that it takes")
-        wait = self.limits.again_seconds * 2 ** min(attempts - 1, 16)
-        heappush(self._later, (self._now + min(wait, self.limits.again_seconds_max), position))
 
     def _name(self, event: str, position: int, why: str) -> None:
         """All keys of a batch: it is missed until none of them refers to it any more."""
@@ -336,8 +370,14 @@ class Healer:
 
     @property
     def has_older_codes(self) -> bool:
-        """Whether values wait for being coded anew, which is not done here."""
-        return self._catalog.has_older_codes
+        """Whether values wait for being coded anew, which is not done here; or a start could still
+        need them as they were."""
+        lowest = min([self.replay_needs.lowest, *self._catalog.dead])
+        return lowest < self._newest_codes or self._catalog.has_older_codes
+
+    @property
+    def _newest_codes(self) -> int:
+        return self._catalog.generations.newest.start_position
 
     def statistics(self) -> HealerStatistics:
         beyond_help = self._lost.union(self._corrupt)
@@ -377,6 +417,7 @@ class Holdings:
         "_wide",
         "copy",
         "missing",
+        "needed_again",
         "records",
         "surplus",
     )
@@ -395,6 +436,7 @@ class Holdings:
         self.records: deque[tuple[int, int]] = deque()  # (log sequence, that end), ascending
         self.missing: SortedSet[int] = SortedSet()
         self.surplus: SortedSet[int] = SortedSet()
+        self.needed_again = 1 << 62  # `ReplayNeeds.lowest`
 
     def needed(self, position: int) -> int:
         """Bit set of the fragments that this replica should hold of a batch, and must not lose."""
@@ -479,6 +521,10 @@ class Holdings:
         """Whether a batch's own fragment, should it still come, is to be kept."""
         return position in self.missing and not self._catalog.held(position) & self._own
 
+    def lacked(self, position: int) -> bool:
+        """Whether something is missing of a batch that has just died, known here or not."""
+        return position in self.missing or self._lacks(position, self._catalog.held(position))
+
     def dead(self, position: int) -> None:
         """Nothing refers to the batch any more: nobody needs it whole."""
         self.missing.discard(position)
@@ -511,4 +557,4 @@ class Holdings:
         if not self._catalog.loaded:
             return 0
         lacking = (position for position in self.missing if position not in given_up)
-        return min(next(lacking, self._applied_end), self._applied_end)
+        return min(next(lacking, self._applied_end), self._applied_end, self.needed_again)

@@ -68,7 +68,7 @@ class Planner:
         # Two votes do not become three only because a member has not been heard.
         as_pair = pairs or len(members.positions) == 2
         is_due = (
-            not driver.catalog.has_older_codes
+            not driver.healer.has_older_codes
             if members.recoding
             else changes_voters(members, ready, informed, pairs=as_pair)
         )

@@ -201,6 +201,11 @@ class Checkpoint:
             self._flushed_log = written
             shelf.flush()
 
+    @property
+    def has_to_drop(self) -> bool:
+        """Whether versions are left that a compaction has taken out of sight."""
+        return self._store.dropped_revision < self._store.compact_revision
+
     def _compact_some(self) -> bool:
         """As `Store.compact_some`."""
         least, share = COMPACT_VERSIONS, _COMPACT_SHARE

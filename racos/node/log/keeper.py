@@ -316,7 +316,7 @@ class Background:
     told what was applied (racos.core.noting).
     """
 
-    __slots__ = ("_applier", "_checkpoint", "_damage", "_keeper", "due_at")
+    __slots__ = ("_applier", "_checkpoint", "_damage", "_dropped", "_keeper", "due_at", "settled")
 
     def __init__(
         self, applier: Applier, checkpoint: Checkpoint, keeper: Keeper, damage: KnownDamage | None
@@ -326,6 +326,10 @@ class Background:
         self._checkpoint = checkpoint
         self._keeper = keeper
         self.due_at: float | None = None  # since when `turn` is to be called
+        self._dropped = 0  # all below is applied, and what it has compacted is dropped
+        # Likewise; but beyond every position while this replica is stuck and nobody has a state to
+        # give: no other one has dropped more then.
+        self.settled = 0
 
     def ask(self, now: float) -> None:
         """It is time for some."""
@@ -343,8 +347,14 @@ class Background:
         checkpoint.tick(now, is_closed=is_closed)
         applied = applier.position if applier.waiting else frontier
         self._keeper.sender.is_stuck = applier.stuck
+        if not checkpoint.has_to_drop:
+            self._dropped = applied
+        self.settled = self._dropped
         if applier.stuck:
-            self._keeper.stuck(self._keeper.receiver.next_of(ahead_of(applied)), applied)
+            peer = self._keeper.receiver.next_of(ahead_of(applied))
+            if peer is None or self._keeper.receiver.avoids(peer):
+                self.settled = 1 << 62
+            self._keeper.stuck(peer, applied)
         self._keeper.tick(now, applied, is_closed=is_closed)
         if self._damage is not None and is_closed and not self._keeper.is_cramped:
             self._damage.tick(now)

@@ -358,6 +358,10 @@ class Receiver:
         whether a peer has a state to give, and two that have none would ask each other for ever."""
         return min(peers, key=lambda peer: self._avoid.get(peer, 0.0), default=None)
 
+    def avoids(self, peer: int) -> bool:
+        """Whether it has just failed to give its state."""
+        return self._avoid.get(peer, 0.0) > self.now
+
     def behind(self, peer: int, message: Behind, frontier: int) -> bool:
         """A peer was asked for history that it has forgotten. True if that is news: the state is
         taken only when this replica has not got any further for a moment."""
@@ -376,7 +380,7 @@ class Receiver:
             self._begin(peer, applied, f"in place of a wrong one, applied={applied}")
 
     def _begin(self, peer: int, replaces: int | None, why: str) -> None:
-        if self._avoid.get(peer, 0.0) > self.now or self._stage is None:
+        if self.avoids(peer) or self._stage is None:
             return
         if not self.room.may_begin(self.now):
             return

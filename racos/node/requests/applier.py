@@ -82,6 +82,7 @@ class Applier:
         "_told",
         "between_batches",
         "commands",
+        "compared_at",
         "durations",
         "is_under_way",
         "lags",
@@ -103,6 +104,7 @@ class Applier:
         # if that was not worked out)
         self.notes: deque[tuple[int, Mark | None]] = deque([(position, store.mark())], NOTES_MAX)
         self.between_batches = True  # no batch is half applied
+        self.compared_at = -1  # `position` when a command last needed large values
         self.is_under_way = False  # a long command: call `run` again when others had their turn
         self.stuck = False  # the values that the next command needs could not be had
         self.lags = False  # something decided is not applied since the last `run`
@@ -320,7 +322,7 @@ class Applier:
         if self._compared is None:
             if not (needed := self.store.values_needed(command)):
                 return True
-            self._compared = Compared(command)
+            self._compared, self.compared_at = Compared(command), self.position
             self._compared.want(needed)
             self._loaded = self._compared.loaded
         wanted = self._compared.wanted
