@@ -171,9 +171,16 @@ class BareMajority:
         return len(self._voters(members)) > len(members.positions) // 2
 
     def _waits_for_values(self) -> bool:
-        """For a guard, and so for all later writes; with more disks missing than is promised."""
+        """For a guard, and so for all later writes, or for a state of which a descriptor is
+        damaged; with more disks missing than is promised."""
         drivers = [each.driver for each in self._running() if each.driver is not None]
-        return any(each.applier.stuck for each in drivers) and not self._has_values(self._newest())
+        last = min([each.frontier for each in drivers], default=0)
+        waits = any(
+            each.applier.stuck
+            or (each.catalog.reading.damaged and last < each.catalog.past.told_from)
+            for each in drivers
+        )
+        return waits and not self._has_values(self._newest())
 
     def _has_values(self, members: Members) -> bool:
         """Whether of each generation that values may be of, all disks but f are there and sound."""
