@@ -125,6 +125,10 @@ class Asked:
         for name in ("ID", "memberID", "targetID"):
             if getattr(request, name, 0) == Calls.OWN and not path.startswith(LEASE):
                 setattr(wanted, name, self._id)
+        if path.startswith(CLUSTER):
+            # etcd may never answer a change of members that follows another one at once, even a
+            # refused one. This goes through its log between the two, and changes nothing.
+            self._server.ask(MAINTENANCE + "Alarm", pb.AlarmRequest())
         answer = self._server.ask(path, wanted, by_json=by_json)
         return answer if isinstance(answer, Failure) else self._compared(plain(answer, 0))
 
