@@ -902,6 +902,8 @@ class Driver:
         self.healer.note_progress(max(self.replica.peers.frontiers), self._background.settled)
         self.healer.tick(now, self.replica.peers.whole_everywhere if is_full else 0)
         self.planner.tick(now)
+        if self._hello is not None and self._hello.recoded != self.planner.recoded:
+            self._greet(self._hello._replace(recoded=self.planner.recoded))
         self.recoder.tick(now)
         self.copies.tick()
         if self.repacker.is_asked:

@@ -278,7 +278,7 @@ class FragmentReply(_message.Message):
     def __init__(self, number: _Optional[int] = ..., held: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life", "pairs", "sync_micros", "trip_micros", "pause_micros", "vetoes", "runs", "repacks", "lacks_room", "parcels", "reads_from", "held_micros")
+    __slots__ = ("name", "client_urls", "listens", "compares", "shorthand", "accounts", "members", "grows", "directory", "gathers", "short_kinds", "member_id", "life", "pairs", "sync_micros", "trip_micros", "pause_micros", "vetoes", "runs", "repacks", "lacks_room", "parcels", "reads_from", "held_micros", "recoded")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_URLS_FIELD_NUMBER: _ClassVar[int]
     LISTENS_FIELD_NUMBER: _ClassVar[int]
@@ -303,6 +303,7 @@ class Hello(_message.Message):
     PARCELS_FIELD_NUMBER: _ClassVar[int]
     READS_FROM_FIELD_NUMBER: _ClassVar[int]
     HELD_MICROS_FIELD_NUMBER: _ClassVar[int]
+    RECODED_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_urls: _containers.RepeatedScalarFieldContainer[str]
     listens: bool
@@ -327,7 +328,8 @@ class Hello(_message.Message):
     parcels: bool
     reads_from: int
     held_micros: int
-    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ..., pairs: _Optional[bool] = ..., sync_micros: _Optional[int] = ..., trip_micros: _Optional[int] = ..., pause_micros: _Optional[int] = ..., vetoes: _Optional[bool] = ..., runs: _Optional[bool] = ..., repacks: _Optional[bool] = ..., lacks_room: _Optional[bool] = ..., parcels: _Optional[bool] = ..., reads_from: _Optional[int] = ..., held_micros: _Optional[int] = ...) -> None: ...
+    recoded: int
+    def __init__(self, name: _Optional[str] = ..., client_urls: _Optional[_Iterable[str]] = ..., listens: _Optional[bool] = ..., compares: _Optional[bool] = ..., shorthand: _Optional[bool] = ..., accounts: _Optional[bool] = ..., members: _Optional[bool] = ..., grows: _Optional[bool] = ..., directory: _Optional[int] = ..., gathers: _Optional[bool] = ..., short_kinds: _Optional[int] = ..., member_id: _Optional[int] = ..., life: _Optional[int] = ..., pairs: _Optional[bool] = ..., sync_micros: _Optional[int] = ..., trip_micros: _Optional[int] = ..., pause_micros: _Optional[int] = ..., vetoes: _Optional[bool] = ..., runs: _Optional[bool] = ..., repacks: _Optional[bool] = ..., lacks_room: _Optional[bool] = ..., parcels: _Optional[bool] = ..., reads_from: _Optional[int] = ..., held_micros: _Optional[int] = ..., recoded: _Optional[int] = ...) -> None: ...
 
 class Relayed(_message.Message):
     __slots__ = ("life", "tag")

@@ -70,6 +70,7 @@ PLAIN: list[NodeMessage] = [
         held_micros=3,
         vetoes=False,
         parcels=False,
+        recoded=2**40,
     ),
     Declined(bytes(16)),
     ReadAsk(1 << 61),

@@ -112,6 +112,36 @@ def test_a_majority_of_the_new_number_goes_on_after_a_power_cut(monkeypatch, bef
         assert (cluster.value(id_, b"g"), cluster.value(id_, b"a")) == (b"yes", LARGE)
 
 
+@pytest.mark.parametrize(("before", "after", "left"), [(5, 3, (2, 3)), (3, 5, (3, 4, 5))])
+def test_also_if_that_majority_was_slow_to_flush(monkeypatch, before, after, left):
+    cluster = regrouped(monkeypatch, before, after)
+    slow, flush = [cluster.members[id_].shelf for id_ in left], MemoryShelf.flush
+    with monkeypatch.context() as patch:
+        patch.setattr(MemoryShelf, "flush", lambda self: None if self in slow else flush(self))
+        if not cluster.run(4.0, lambda: is_settled(cluster)):
+            slow.pop()  # one of them is enough
+            assert cluster.run(0.5, lambda: is_settled(cluster)), cluster.describe()
+        cluster.run(0.1)
+        for member in cluster.alive():
+            cluster.crash(member.id)
+    for id_ in left:
+        cluster.start(id_)
+    cluster.run(8.0)
+    for id_ in left:
+        assert cluster.driver(id_).applier.waiting == 0
+        assert (cluster.value(id_, b"g"), cluster.value(id_, b"a")) == (b"yes", LARGE)
+
+
+@pytest.mark.parametrize("is_earlier", [True, False], ids=["an earlier version", "old news"])
+def test_who_counts_as_flushed_without_saying_so(monkeypatch, is_earlier):
+    cluster = regrouped(monkeypatch, 5, 3)
+    quick, flush = cluster.members[1].shelf, MemoryShelf.flush
+    monkeypatch.setattr(MemoryShelf, "flush", lambda self: flush(self) if self is quick else None)
+    recoding = cluster.driver(2).store.members.members.recoding
+    cluster.driver(2).planner.recoded = None if is_earlier else recoding - 1
+    assert cluster.run(4.0, lambda: is_settled(cluster)) == is_earlier
+
+
 def test_nobody_leaves_and_nobody_is_rebuilt_before_an_index_is_past_the_guard(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(Recoder, "tick", lambda *_: None)

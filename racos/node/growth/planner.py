@@ -39,7 +39,7 @@ VACANCY_SECONDS: Final = 20.0  # likewise for the one that replaces one of an ev
 class Planner:
     """One member's view of what is to be changed."""
 
-    __slots__ = ("_driver", "_looked_at", "_proposed_at", "_reach", "_wanted_since")
+    __slots__ = ("_driver", "_looked_at", "_proposed_at", "_reach", "_wanted_since", "recoded")
 
     def __init__(self, driver: Driver, settings: Settings) -> None:
         self._driver = driver
@@ -48,6 +48,7 @@ class Planner:
         self._wanted_since: float | None = None
         # By `recoding`, so that the next change need not wait because its end was proposed.
         self._proposed_at: dict[int, float] = {}
+        self.recoded = 0  # the last `recoding` whose old values not even a start needs here
 
     def tick(self, now: float) -> None:
         if now - self._looked_at < LOOK_SECONDS:
@@ -59,7 +60,11 @@ class Planner:
         if is_whole and members.positions.count(None) <= len(members.positions) % 2:
             self._wanted_since = None
             return
-        if driver.succession.end or not driver.proof.proven or not driver.votes:
+        if driver.succession.end or not driver.votes:
+            return
+        if members.recoding and not driver.healer.has_older_codes:
+            self.recoded = members.recoding
+        if not driver.proof.proven:
             return
         # One after the other: before all values are coded anew, they are only as safe as before.
         ready = {} if members.recoding else self.ready()
@@ -68,7 +73,7 @@ class Planner:
         # Two votes do not become three only because a member has not been heard.
         as_pair = pairs or len(members.positions) == 2
         is_due = (
-            not driver.healer.has_older_codes
+            self._is_recoded(members)
             if members.recoding
             else changes_voters(members, ready, informed, pairs=as_pair)
         )
@@ -87,6 +92,17 @@ class Planner:
         named = tuple(sorted(ready.items()))
         change = Regroup(driver.generation, named, tuple(sorted(informed)), pairs)
         driver.batcher.put_back(Proposal(batch_codec.prepare_change(change), (), inf))
+
+    def _is_recoded(self, members: Members) -> bool:
+        """Here, and at f others: then every majority has a member that starts without the old
+        values, and can give its state. Earlier versions do not tell, and are not waited for."""
+        driver = self._driver
+        others = [
+            hello.recoded in (members.recoding, None)
+            for lane, occupant in enumerate(members.positions)
+            if occupant is not None and (hello := driver.hellos.get(lane)) is not None
+        ]
+        return self.recoded == members.recoding and sum(others) >= driver.quorum.faults
 
     def _delay(self, members: Members, ready: Collection[int], now: float) -> float:
         """Seconds for which a change has to be due before this member proposes it."""

@@ -87,6 +87,7 @@ class Hello(NamedTuple):
     parcels: bool = True  # ParcelRequest
     reads_from: int = 0  # see racos.node.log.long_reads
     held_micros: int = 0  # see racos.node.stragglers
+    recoded: int | None = 0  # `Planner.recoded`; None of earlier versions
 
 
 class Behind(NamedTuple):
@@ -322,6 +323,8 @@ def _add_hello(frame: pb.Frame, hello: Hello, _blobs: list[Buffer]) -> None:
     frame.hello.repacks, frame.hello.lacks_room = hello.repacks, hello.lacks_room
     frame.hello.parcels, frame.hello.reads_from = hello.parcels, hello.reads_from
     frame.hello.held_micros = hello.held_micros
+    if hello.recoded is not None:
+        frame.hello.recoded = hello.recoded
     frame.hello.SetInParent()
 
 
@@ -608,7 +611,7 @@ def _hello(hello: pb.Hello, _blobs: _Blobs, _total: int) -> list[Hello]:
     rest = hello.directory, hello.gathers, hello.short_kinds, hello.member_id, hello.life
     times = hello.sync_micros, hello.trip_micros, hello.pause_micros
     later = hello.vetoes, hello.runs, hello.repacks, hello.lacks_room, hello.parcels
-    last = hello.reads_from, hello.held_micros
+    last = hello.reads_from, hello.held_micros, hello.recoded if hello.HasField("recoded") else None
     return [Hello(name, urls, hello.listens, *knows, *rest, hello.pairs, *times, *later, *last)]
 
 
