@@ -22,6 +22,7 @@ from racos.sim.history import Answer, Call, Outcome
 from racos.sim.violation import Violation
 
 if TYPE_CHECKING:
+    from racos.node.driver import Driver
     from racos.sim.growing import GrowingMachine, GrowingWorld
 
 _POLL_SECONDS = 0.05
@@ -29,6 +30,12 @@ _ABSENCE_SHARE = 0.5
 _ABSENCE_SECONDS = 1.0  # until it begins, at most
 _NOTHING = Range(b"l")  # needs no value
 _VALUES = Range(b"k", b"l")
+
+
+def _cannot_read(driver: Driver, position: int) -> bool:
+    """Whether its history has a batch there that its disk does not give back."""
+    past = driver.catalog.past
+    return position >= past.told_from and past.chunk(position, driver.frontier).end == position
 
 
 class Probe(Client):
@@ -171,11 +178,13 @@ class BareMajority:
         return len(self._voters(members)) > len(members.positions) // 2
 
     def _waits_for_values(self) -> bool:
-        """For a guard, and so for all later writes, or for a state of which a descriptor is
-        damaged; with more disks missing than is promised."""
+        """For a guard, and so for all later writes, or for a state or history of which a
+        descriptor is damaged; with more disks missing than is promised."""
         drivers = [each.driver for each in self._running() if each.driver is not None]
         last = min([each.frontier for each in drivers], default=0)
-        waits = any(
+        ahead = [each for each in drivers if each.frontier > last]
+        is_untold = bool(ahead) and all(_cannot_read(each, last) for each in ahead)
+        waits = is_untold or any(
             each.applier.stuck
             or (each.catalog.reading.damaged and last < each.catalog.past.told_from)
             for each in drivers

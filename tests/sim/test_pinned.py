@@ -224,6 +224,15 @@ PINNED = [
         "rounds_max=8,lane_off_after=0.1,earlier=1,indexes=3,part_bytes=300,cold=1,late_notes=25",
         id="two-rebuilt-ones-replayed-a-guard-without-its-value",
     ),
+    pytest.param(
+        942001184,  # a false alarm of the checker
+        "nodes=5,faults_max=2,data=3,seconds=2,calls=75,faults=reorder+power+rot+grow+decay,"
+        "clients=7,watchers=1,archivists=2,think=0.1,keys=20,reads=0.5,large=0.4,"
+        "large_bytes=20000,compactions=0.05,delay=0.02,far=0.02,sync=0.0001,timer=0.04,loss=0.2,"
+        "duplicate=0.1,segment_bytes=16384,grace_seconds=0.5,rounds_max=32,"
+        "lane_off_after_break=0.25,scrub_pause=0.1,flush_seconds=0.02,cache_bytes=2000",
+        id="one-was-down-and-the-other-could-not-read-what-the-third-had-missed",
+    ),
 ]
 
 
