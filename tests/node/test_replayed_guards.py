@@ -97,19 +97,39 @@ def is_settled(cluster):
     return not cluster.driver(1).store.members.members.recoding
 
 
-@pytest.mark.parametrize(("before", "after", "left"), [(5, 3, (1, 2)), (3, 5, (3, 4, 5))])
-def test_a_majority_of_the_new_number_goes_on_after_a_power_cut(monkeypatch, before, after, left):
-    cluster = regrouped(monkeypatch, before, after)
-    assert cluster.run(9.0, lambda: is_settled(cluster)), cluster.describe()
+class Unproven:
+    """A driver as its planner sees it while the state is being compared."""
+
+    proof = SimpleNamespace(proven=False)
+
+    def __init__(self, driver):
+        self._driver = driver
+
+    def __getattr__(self, name):
+        return getattr(self._driver, name)
+
+
+def cut_the_power(cluster):
     cluster.run(0.1)
     for member in cluster.alive():
         cluster.crash(member.id)
+
+
+def assert_they_go_on(cluster, left):
     for id_ in left:
         cluster.start(id_)
     cluster.run(8.0)
     for id_ in left:
         assert cluster.driver(id_).applier.waiting == 0
         assert (cluster.value(id_, b"g"), cluster.value(id_, b"a")) == (b"yes", LARGE)
+
+
+@pytest.mark.parametrize(("before", "after", "left"), [(5, 3, (1, 2)), (3, 5, (3, 4, 5))])
+def test_a_majority_of_the_new_number_goes_on_after_a_power_cut(monkeypatch, before, after, left):
+    cluster = regrouped(monkeypatch, before, after)
+    assert cluster.run(9.0, lambda: is_settled(cluster)), cluster.describe()
+    cut_the_power(cluster)
+    assert_they_go_on(cluster, left)
 
 
 @pytest.mark.parametrize(("before", "after", "left"), [(5, 3, (2, 3)), (3, 5, (3, 4, 5))])
@@ -121,15 +141,8 @@ def test_also_if_that_majority_was_slow_to_flush(monkeypatch, before, after, lef
         if not cluster.run(4.0, lambda: is_settled(cluster)):
             slow.pop()  # one of them is enough
             assert cluster.run(0.5, lambda: is_settled(cluster)), cluster.describe()
-        cluster.run(0.1)
-        for member in cluster.alive():
-            cluster.crash(member.id)
-    for id_ in left:
-        cluster.start(id_)
-    cluster.run(8.0)
-    for id_ in left:
-        assert cluster.driver(id_).applier.waiting == 0
-        assert (cluster.value(id_, b"g"), cluster.value(id_, b"a")) == (b"yes", LARGE)
+        cut_the_power(cluster)
+    assert_they_go_on(cluster, left)
 
 
 @pytest.mark.parametrize("is_earlier", [True, False], ids=["an earlier version", "old news"])
@@ -140,6 +153,15 @@ def test_who_counts_as_flushed_without_saying_so(monkeypatch, is_earlier):
     recoding = cluster.driver(2).store.members.members.recoding
     cluster.driver(2).planner.recoded = None if is_earlier else recoding - 1
     assert cluster.run(4.0, lambda: is_settled(cluster)) == is_earlier
+
+
+@pytest.mark.parametrize(("unproven", "ends"), [((2, 3), True), ((1, 2, 3), False)])
+def test_an_unproven_member_says_that_it_flushed_but_proposes_nothing(monkeypatch, unproven, ends):
+    cluster = regrouped(monkeypatch, 5, 3)
+    for id_ in unproven:
+        driver = cluster.driver(id_)
+        driver.planner._driver = Unproven(driver)
+    assert cluster.run(4.0, lambda: is_settled(cluster)) == ends
 
 
 def test_nobody_leaves_and_nobody_is_rebuilt_before_an_index_is_past_the_guard(monkeypatch):

@@ -8,7 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from racos.core.effects import Chunk
 from racos.node.fragments.values import Values
+from racos.node.log.history import Past
 from racos.sim import growing, majority
 from racos.sim.campaign import Failure, run_one
 from racos.sim.clients import Client, Record
@@ -43,8 +45,12 @@ def test_members_come_and_go_and_every_promise_holds() -> None:
 
 
 @pytest.mark.slow
-def test_a_majority_that_serves_nothing_is_noticed(monkeypatch):
-    """Without guides, one of three founders that is away for long knows too few of the others."""
+@pytest.mark.parametrize("lacks_disks", [False, True])
+def test_a_majority_that_serves_nothing_is_noticed(monkeypatch, lacks_disks):
+    """Without guides, one of three founders that is away for long knows too few of the others.
+    Missing disks do not excuse that."""
+    if lacks_disks:
+        monkeypatch.setattr(majority.BareMajority, "_has_values", lambda *_: False)
     monkeypatch.setattr(growing, "FOUNDERS", (3,))
     monkeypatch.setattr(majority, "_ABSENCE_SHARE", 1.0)
     for seed in range(60):
@@ -56,6 +62,16 @@ def test_a_majority_that_serves_nothing_is_noticed(monkeypatch):
             assert not isinstance(run_one(options), Failure)
             return
     pytest.fail("it never was")
+
+
+@pytest.mark.slow
+def test_history_that_cannot_be_read_is_no_excuse_while_enough_disks_are_sound(monkeypatch):
+    monkeypatch.setattr(growing, "FOUNDERS", (3,))
+    monkeypatch.setattr(majority, "_ABSENCE_SHARE", 1.0)
+    monkeypatch.setattr(Past, "chunk", lambda _, start, end, *__: Chunk(start, start, (), end))
+    worlds = (replace(world(seed, calls=60), live_within=4.0) for seed in range(10))
+    failures = (each for each in map(run_one, worlds) if isinstance(each, Failure))
+    assert any("no write through" in each.text for each in failures)
 
 
 @pytest.mark.slow
