@@ -32,10 +32,15 @@ _NOTHING = Range(b"l")  # needs no value
 _VALUES = Range(b"k", b"l")
 
 
-def _cannot_read(driver: Driver, position: int) -> bool:
-    """Whether its history has a batch there that its disk does not give back."""
-    past = driver.catalog.past
-    return position >= past.told_from and past.chunk(position, driver.frontier).end == position
+def _cannot_help(driver: Driver, position: int) -> bool:
+    """Whether it has no history to tell from there on, and a state with a damaged descriptor."""
+    catalog = driver.catalog
+    if position >= driver.frontier:
+        return False
+    is_known = position >= catalog.past.told_from
+    if is_known and catalog.chunk(position, driver.frontier).end > position:
+        return False
+    return any(map(catalog.settled, catalog.reading.damaged))
 
 
 class Probe(Client):
@@ -178,17 +183,11 @@ class BareMajority:
         return len(self._voters(members)) > len(members.positions) // 2
 
     def _waits_for_values(self) -> bool:
-        """For a guard, and so for all later writes, or for a state or history of which a
-        descriptor is damaged; with more disks missing than is promised."""
+        """For a guard, and so for all later writes, or for a state of which a descriptor is
+        damaged; with more disks missing than is promised."""
         drivers = [each.driver for each in self._running() if each.driver is not None]
         last = min([each.frontier for each in drivers], default=0)
-        ahead = [each for each in drivers if each.frontier > last]
-        is_untold = bool(ahead) and all(_cannot_read(each, last) for each in ahead)
-        waits = is_untold or any(
-            each.applier.stuck
-            or (each.catalog.reading.damaged and last < each.catalog.past.told_from)
-            for each in drivers
-        )
+        waits = any(each.applier.stuck or _cannot_help(each, last) for each in drivers)
         return waits and not self._has_values(self._newest())
 
     def _has_values(self, members: Members) -> bool:

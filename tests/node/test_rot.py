@@ -72,6 +72,68 @@ def test_a_rotten_batch_is_not_given_to_a_replica_that_is_behind() -> None:
     named = [line for line in cluster.reports if "log.unreadable" in line]
     assert len(named) == len(set(named)) >= 1, "once per batch, however often it is asked for"
     assert all("mem:" in line and "position=" in line for line in named)
+    assert not any("state.taking" in line for line in cluster.reports), "the other has the batch"
+
+
+def position_of(catalog, key):
+    batches = catalog.chunk(catalog.past.floor, catalog.past.end).batches
+    return next(position for position, payload in batches if key in payload.descriptor)
+
+
+def with_a_rotten_batch(size: int, *, is_needed: bool = True) -> Cluster:
+    """Lane 2 has missed it, lane 1 cannot read it, and lane 0 is down."""
+    cluster = filled(size)
+    catalog = cluster.driver(1).catalog
+    position = position_of(catalog, b"k3")
+    if not is_needed:
+        cluster.do(0, Put(b"k3", value(3, size)))
+        cluster.do(0, Put(b"later", b""))
+        cluster.do(0, Compact(cluster.driver(0).store.revision))
+        cluster.run(0.5)
+    rot_descriptor(cluster.disks[1], catalog, position)
+    cluster.crash(0)
+    cluster.start(2)
+    return cluster
+
+
+@pytest.mark.parametrize(("size", "is_needed"), [(40, True), (300, False)], ids=["small", "dead"])
+def test_who_alone_has_a_missed_batch_and_cannot_read_it_gives_its_state(size, is_needed):
+    cluster = with_a_rotten_batch(size, is_needed=is_needed)
+    cluster.run(2.0)
+    assert cluster.installed == [2]
+    cluster.do(2, Put(b"new", b"value"))
+    cluster.run(0.5)
+    assert cluster.value(1, b"new") == b"value"
+    for number in range(KEYS):
+        assert cluster.value(2, b"k%d" % number) == value(number, size)
+
+
+def test_no_state_is_offered_that_needs_the_rotten_descriptor():
+    cluster = with_a_rotten_batch(300)
+    cluster.run(3.0)
+    assert not any("state.taking" in line for line in cluster.reports)
+    cluster.start(0)
+    cluster.run(3.0)
+    assert cluster.value(2, b"k3") == value(3, 300)
+
+
+def test_a_state_stands_in_for_a_rotten_batch_from_before_the_votes_changed():
+    cluster = Growing(5)
+    cluster.run(1.0)
+    cluster.crash(5)
+    cluster.do(1, Put(b"k", value(0, 40)))
+    for leaving in (1, 2):
+        cluster.remove(leaving, through=3)
+    cluster.run(5.0)
+    assert cluster.driver(4).quorum.total == 3
+    for id_ in (1, 2, 3):
+        cluster.crash(id_)
+    catalog = cluster.driver(4).catalog
+    rot_descriptor(cluster.members[4].disk, catalog, position_of(catalog, value(0, 40)))
+    cluster.start(5)
+    cluster.run(3.0)
+    cluster.do(4, Put(b"new", b"value"))
+    assert cluster.value(5, b"k") == value(0, 40)
 
 
 def test_a_fragment_whose_descriptor_rotted_waits_and_harms_nobody(monkeypatch) -> None:
@@ -99,7 +161,7 @@ def test_a_fragment_whose_descriptor_rotted_waits_and_harms_nobody(monkeypatch) 
 
 
 def rot_descriptor(disk, catalog, position):
-    segment, offset, _ = catalog.descriptor_place(position)
+    segment, offset, _ = catalog.descriptor_place(position) or catalog.past.descriptor(position)
     content = bytearray(disk.content(segment_name(segment)))
     content[offset] ^= 1
     disk.overwrite(segment_name(segment), bytes(content))

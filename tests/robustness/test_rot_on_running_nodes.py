@@ -15,6 +15,7 @@ from cluster.supervisor import LocalCluster
 from tests.robustness.campaign import SEED, amount
 from tests.robustness.damage import FIRST, LOG, Log
 from tests.robustness.faults import kill, restart
+from tests.robustness.history import Outcome
 from tests.robustness.load import PATIENCE, Load, Mix
 from tests.robustness.verify import assert_sound, endpoints
 
@@ -22,6 +23,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 BULKY = Mix(gets=0, swaps=0.1, deletes=0.1, sizes=(32, 3000, 5000, 64 << 10), keys=40)
 LARGE = Mix(gets=0, swaps=0, deletes=0, sizes=(256 << 10,), keys=40)
+SMALL = Mix(gets=0, swaps=0, deletes=0, sizes=(256,), keys=40)
 RATES = amount((1e-4,), (1e-5, 1e-4, 1e-3))  # flips per byte of records
 HEALED_SECONDS = 20.0
 
@@ -34,6 +36,21 @@ async def test_rot_on_one_of_three(three: LocalCluster, rate: float) -> None:
 @pytest.mark.parametrize("rate", RATES)
 async def test_rot_on_two_of_five(five: LocalCluster, rate: float) -> None:
     await rot_and_read(five, ["n1", "n2"], "n5", rate)
+
+
+async def test_rot_in_what_the_only_other_running_node_has_missed(three: LocalCluster) -> None:
+    async with Load(endpoints(three, ["n1", "n2"]), mix=SMALL) as load:
+        await kill(three, ["n3"])
+        await load.more_puts(100, ["n1", "n2"], PATIENCE)
+    await kill(three, ["n1"])
+    acknowledged = [each for each in load.operations if each.outcome is Outcome.OK]
+    spoil(three, "n2", acknowledged[len(acknowledged) // 2].tag.encode())
+    three.start("n3")
+    async with Load(endpoints(three, ["n3"]), operations=load.operations) as later:
+        await later.more_puts(15, ["n3"], PATIENCE)
+    assert named(three, "n2") == 1
+    assert "state.taken" in three.log_path("n3").read_text()
+    await assert_sound(three, load.operations, ["n2", "n3"])
 
 
 async def rot_and_read(
@@ -76,6 +93,12 @@ def flip(cluster: LocalCluster, name: str, rate: float) -> int:
             log.flip(offset)
             os.pwrite(file.fileno(), log.content[offset : offset + 1], offset)
     return count
+
+
+def spoil(cluster: LocalCluster, name: str, written: bytes) -> None:
+    """One byte, where a running node's log has these."""
+    with open(cluster.data_path(name) / LOG / FIRST, "r+b", buffering=0) as file:
+        os.pwrite(file.fileno(), b"?", file.read().index(written))
 
 
 def named(cluster: LocalCluster, name: str) -> int:

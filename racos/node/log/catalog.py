@@ -355,6 +355,10 @@ class Catalog:
         is_open = position in self._open
         return self.knows(position) and not is_open and self._settled(position) is None
 
+    def is_lost_history(self, position: int) -> bool:
+        """Whether a batch was just found damaged, and the state is whole without it."""
+        return position in self.reading.damaged and self._settled(position) is None
+
     def is_null(self, position: int) -> bool:
         """Whether a slot was decided without the batch that the log has of it."""
         if position not in self._open or not self.knows(position):

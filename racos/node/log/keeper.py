@@ -187,10 +187,15 @@ class Keeper:
 
     def history(self, peer: int, position: int, frontier: int, again: Callable[[], None]) -> Chunk:
         """As far as it is in memory. If nothing is, `again` is called when the disk has given some,
-        unless that peer asks anew: however often it does meanwhile, it gets one answer."""
+        unless that peer asks anew: however often it does meanwhile, it gets one answer.
+
+        If the first batch is damaged, the peer hears that the state is to be had instead: those
+        that have the batch may be down."""
         prefetch = self._prefetches[peer]
         chunk = self.catalog.chunk(position, frontier, prefetch)
         prefetch.then = again if prefetch.busy and chunk.end == position else None
+        if chunk.end == position and self.forgets and self.catalog.is_lost_history(position):
+            self._send(peer, Behind(position + 1))
         return chunk
 
     def remembers(self, peer: int, position: int) -> bool:
