@@ -1,10 +1,13 @@
 """Disks that are damaged or lost while the number of voters changes."""
 
+import re
+
 import pytest
 
 from racos.core.messages import Ask
-from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Txn
+from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, DeleteRange, Put, Txn
 from racos.node.fragments.cache import ValueCache
+from racos.node.fragments.healer import Healing
 from racos.node.growth.recoder import Recoder
 from racos.node.integrity.scrubber import Scrubbing
 from racos.node.log.catalog import Unreadable
@@ -87,3 +90,56 @@ def test_one_that_lost_its_disk_is_silent_until_values_are_coded_anew(monkeypatc
         assert cluster.driver(2).replica.vow.silent
     assert cluster.run(9.0, lambda: not cluster.driver(2).replica.vow.silent), cluster.describe()
     assert cluster.value(2, b"a") == LARGE
+
+
+def waited_for(cluster):
+    """Keys, as the log shows them."""
+    return re.findall(r"recode\.waits .* key='(.*)':", "\n".join(cluster.reports))
+
+
+def left_alone(cluster):
+    """Of three members the first, at the moment at which it alone has a vote."""
+    cluster.run(1.0)
+    for driver in map(cluster.driver, (1, 2, 3)):
+        driver.values.cache = ValueCache(0)
+        driver.keeper.scrubber.limits = Scrubbing(0)
+    for leaving in (2, 3):
+        cluster.remove(leaving, through=1)
+    assert cluster.run(5.0, lambda: cluster.driver(1).quorum.total == 1)
+
+
+def test_a_recoding_that_cannot_go_on_says_so_soon_however_much_is_left():
+    cluster = Growing(3)
+    for number in range(40):
+        cluster.do(1, Put(b"k%d" % number, LARGE))
+    cluster.driver(1).healer.limits = Healing(batches=0)  # as one of two it would copy them all
+    left_alone(cluster)
+    cluster.crash(3)
+    cluster.run(12.0)
+    assert waited_for(cluster) == [], "time for a restart"
+    cluster.run(6.0)
+    assert len(waited_for(cluster)) == 1
+    cluster.start(3)
+    assert cluster.run(20.0, agreed(cluster, 1)), cluster.describe()
+
+
+def test_a_recoding_names_the_very_keys_that_are_in_its_way():
+    """The operator is told to delete them."""
+    cluster, keys = Growing(3), (b"a", b"b", b"c", b"d")
+    cluster.do(1, Txn((), tuple(Put(key, key + LARGE) for key in keys), ()))
+    cluster.run(1.0)
+    catalog, disk = cluster.driver(1).catalog, cluster.members[1].disk
+    (places,) = catalog.settled(catalog.held_places()[0][0]).fragments.values()
+    for place in (places[1], places[3]):
+        content = bytearray(disk.content(segment_name(place.segment)))
+        content[place.offset] ^= 8
+        disk.overwrite(segment_name(place.segment), bytes(content))
+    left_alone(cluster)
+    for lost in (["b"], ["b", "d"]):
+        cluster.run(25.0)
+        assert waited_for(cluster) == lost
+        cluster.do(1, DeleteRange(lost[-1].encode()))
+        cluster.do(1, Put(b"any", b"other write"))
+        cluster.do(1, Compact(cluster.driver(1).store.revision))
+    assert cluster.run(20.0, agreed(cluster, 1)), cluster.describe()
+    assert cluster.value(1, b"c") == b"c" + LARGE

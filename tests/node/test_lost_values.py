@@ -85,6 +85,14 @@ def test_many_lost_values_do_not_keep_the_others_from_being_rebuilt():
     assert rebuilt.healer.statistics().healed == 16
 
 
+def test_the_first_of_many_lost_values_is_named_as_soon_as_a_single_one():
+    cluster = filled(40)
+    rebuilt = lose(cluster, 40)
+    cluster.run(12.0)
+    assert rebuilt.healer.statistics().corrupt
+    assert named(cluster)
+
+
 def test_nothing_is_called_lost_while_a_member_does_not_answer():
     cluster = filled(3)
     cluster.crash(2)

@@ -329,7 +329,11 @@ class Healer:
             return
         attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
         if isinstance(error, TooFewFragments):
+            is_first = not self._doubted
             self._doubt(position, error)
+            if is_first:  # its second attempt waits for no other, so that a loss is told soon
+                heappush(self.queue, -position)
+                return
         wait = self.limits.again_seconds * 2 ** min(attempts - 1, 16)
         heappush(self._later, (self._now + min(wait, self.limits.again_seconds_max), position))
 

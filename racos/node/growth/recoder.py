@@ -15,11 +15,9 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from racos.errors import Corrupt
-from racos.mvcc.command import (
-    Recode,
-    Result,
-)
+from racos.mvcc.command import CodedValue, Recode, Result
 from racos.node.common import shown_key
+from racos.node.fragments.order import ValueTimedOut
 from racos.node.fragments.values import Loaded
 from racos.node.log.catalog import Unreadable
 from racos.node.log.prefetch import NotYet
@@ -30,7 +28,7 @@ if TYPE_CHECKING:
 
 AGAIN_SECONDS: Final = 0.5  # after a failure, and between two looks for what others left undone
 SECONDS_MAX: Final = 10.0  # for one batch; then it is tried again
-ATTEMPTS: Final = 10  # that fail before the operator hears of it
+ATTEMPTS: Final = 3  # that fail in a row, of whatever batches, before the operator hears of it
 UNDER_WAY_MAX: Final = 16  # batches
 UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
 # If one takes so much longer than the quickest, fewer are begun together: writes of clients are
@@ -45,10 +43,11 @@ class Recoder:
     __slots__ = (
         "_above",
         "_allowance",
-        "_attempts",
         "_clock",
         "_driver",
+        "_failures",
         "_last",
+        "_named",
         "_pause_until",
         "_prefetch",
         "_quickest",
@@ -71,7 +70,8 @@ class Recoder:
         self._under_way: dict[int, tuple[float, int]] = {}  # by position: since when, bytes
         self._quickest = inf  # seconds that a batch took
         self._width = 1  # so many may be under way
-        self._attempts: dict[int, int] = {}  # that failed, by position
+        self._failures = 0  # since a batch was done
+        self._named: set[CodedValue] = set()  # as in the way
         self.is_done = not driver.catalog.has_older_codes
         self.recoded = 0  # batches, since the start
 
@@ -157,7 +157,7 @@ class Recoder:
 
         def done(outcome: Loaded | Exception) -> None:
             if isinstance(outcome, Exception):
-                self._failed(position, found[0][0], outcome)
+                self._failed(position, found, outcome)
                 return
             values = tuple([(value.index, key, outcome[value]) for key, value in found])
             driver.submit(Recode(round_, lane, values), _Outcome(self, position))
@@ -165,13 +165,20 @@ class Recoder:
         driver.load([value for _, value in found], done, background=True)
         return True
 
-    def _failed(self, position: int, key: bytes, error: Exception) -> None:
+    def _failed(self, position: int, keyed: list[tuple[bytes, CodedValue]], error: Exception) -> None:
         """The values cannot be had now. Until they can, or nothing refers to them any more, the
         number of members stays as it is: so the operator is told which they are."""
         self.ended(position, well=False)
-        attempts = self._attempts[position] = self._attempts.get(position, 0) + 1
-        if attempts == ATTEMPTS or (isinstance(error, Corrupt) and attempts == 1):
-            self._driver.report(f"recode.waits position={position} key={shown_key(key)}: {error}")
+        self._failures += 1
+        # A defragmentation waits for nothing, and counts its failures itself.
+        if not isinstance(error, Corrupt) and (self.is_done or self._failures < ATTEMPTS):
+            return
+        report = self._driver.report
+        for key, value in keyed:
+            is_meant = not isinstance(error, ValueTimedOut) or value == error.value
+            if is_meant and value not in self._named:
+                self._named.add(value)
+                report(f"recode.waits position={position} key={shown_key(key)}: {error}")
 
     def ended(self, position: int, *, well: bool) -> None:
         """The command was applied, or was not in time."""
@@ -179,6 +186,7 @@ class Recoder:
         since, _ = self._under_way.pop(position, (-inf, 0))
         seconds = self._clock() - since
         if well:
+            self._failures = 0
             self._quickest = min(self._quickest, seconds)
         is_quick = well and seconds < self._quickest + SLOW_SECONDS
         self._width = min(UNDER_WAY_MAX, self._width + 1) if is_quick else max(1, self._width - 1)
