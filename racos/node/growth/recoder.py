@@ -165,7 +165,9 @@ class Recoder:
         driver.load([value for _, value in found], done, background=True)
         return True
 
-    def _failed(self, position: int, keyed: list[tuple[bytes, CodedValue]], error: Exception) -> None:
+    def _failed(
+        self, position: int, keyed: list[tuple[bytes, CodedValue]], error: Exception
+    ) -> None:
         """The values cannot be had now. Until they can, or nothing refers to them any more, the
         number of members stays as it is: so the operator is told which they are."""
         self.ended(position, well=False)
