@@ -105,7 +105,7 @@ class Mishaps:
         harm = self._draw.choice((self._draw.randbytes(2), bytes(_BLOCK_BYTES)))
         # The member may have removed it by now; a hole cannot be written to on a full disk.
         with suppress(OSError):
-            offset = _overwrite(path, self._draw.random(), harm)
+            offset = overwrite(path, self._draw.random(), harm)
             self._say("rot", f"{len(harm)} bytes at {offset} of {path.relative_to(inside)}")
 
     async def _wipe(self, _name: str) -> None:
@@ -176,7 +176,7 @@ class Mishaps:
         print(f"{time.strftime('%X')} {kind}: {detail}")
 
 
-def _overwrite(path: Path, share: float, harm: bytes) -> int:
+def overwrite(path: Path, share: float, harm: bytes) -> int:
     """From that share of the file's length on, which stays; at which offset."""
     with open(path, "r+b", buffering=0) as file:
         size = path.stat().st_size
