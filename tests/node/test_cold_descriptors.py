@@ -104,6 +104,18 @@ def test_history_for_a_member_that_is_back(disks):
     assert not cluster.installed
 
 
+def test_no_state_is_taken_in_the_place_of_history_that_is_only_slow(disks):
+    cluster = three(disks)
+    cluster.crash(2)
+    cluster.do(0, Put(b"k", b"small"))
+    cluster.run(3.0)
+    cluster.start(2)
+    cluster.run(2.0)
+    assert not level(cluster)()
+    disks.run(cluster, level(cluster))
+    assert not any("state.taking" in line for line in cluster.reports)
+
+
 def test_of_questions_that_come_meanwhile_the_last_one_is_answered(disks):
     cluster = one_has_missed_all(disks)
     driver, sent = cluster.driver(0), told(cluster, 0)

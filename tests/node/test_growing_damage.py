@@ -5,7 +5,9 @@ import re
 import pytest
 
 from racos.core.messages import Ask
+from racos.errors import Corrupt
 from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, DeleteRange, Put, Txn
+from racos.node.driver import Driver
 from racos.node.fragments.cache import ValueCache
 from racos.node.fragments.healer import Healing
 from racos.node.growth.recoder import Recoder
@@ -108,19 +110,36 @@ def left_alone(cluster):
     assert cluster.run(5.0, lambda: cluster.driver(1).quorum.total == 1)
 
 
-def test_a_recoding_that_cannot_go_on_says_so_soon_however_much_is_left():
+def with_much_to_recode():
     cluster = Growing(3)
     for number in range(40):
         cluster.do(1, Put(b"k%d" % number, LARGE))
     cluster.driver(1).healer.limits = Healing(batches=0)  # as one of two it would copy them all
     left_alone(cluster)
+    return cluster
+
+
+def test_a_recoding_that_cannot_go_on_says_so_soon_however_much_is_left():
+    cluster = with_much_to_recode()
+    recoder = cluster.driver(1).recoder
     cluster.crash(3)
     cluster.run(12.0)
-    assert waited_for(cluster) == [], "time for a restart"
+    cluster.start(3)
+    assert cluster.run(9.0, lambda before=recoder.recoded: recoder.recoded > before)
+    cluster.crash(3)
+    cluster.run(12.0)
+    assert waited_for(cluster) == [], "restarts do not add up"
     cluster.run(6.0)
-    assert len(waited_for(cluster)) == 1
+    assert waited_for(cluster)
     cluster.start(3)
     assert cluster.run(20.0, agreed(cluster, 1)), cluster.describe()
+
+
+def test_a_value_that_is_not_as_agreed_on_is_named_at_once(monkeypatch):
+    cluster = with_much_to_recode()
+    monkeypatch.setattr(Driver, "load", lambda _self, _values, done, **_: done(Corrupt("wrong")))
+    cluster.run(0.3)
+    assert len(waited_for(cluster)) == 1
 
 
 def test_a_recoding_names_the_very_keys_that_are_in_its_way():

@@ -157,7 +157,8 @@ def test_what_is_written_during_a_pass_is_left_to_the_next_one(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_batch_that_cannot_be_read_stays_and_is_counted():
+def test_a_batch_that_cannot_be_read_stays_and_is_counted(monkeypatch):
+    monkeypatch.setattr("racos.node.growth.recoder.FAILING_SECONDS", 0)
     cluster, _ = sparse()
     without_caches(cluster)
     for lane in (1, 2):
@@ -167,6 +168,7 @@ def test_a_batch_that_cannot_be_read_stays_and_is_counted():
     cluster.run(5.0)
     assert defragment(cluster) == ["defrag.done batches=2 failed=1"]
     assert len(cluster.driver(0).catalog.held_places()) == 20 + 4
+    assert not any("recode.waits" in line for line in cluster.reports)
 
 
 def test_the_queue_engine_keeps_its_log_and_moves_nothing():

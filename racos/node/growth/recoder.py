@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 AGAIN_SECONDS: Final = 0.5  # after a failure, and between two looks for what others left undone
 SECONDS_MAX: Final = 10.0  # for one batch; then it is tried again
-ATTEMPTS: Final = 3  # that fail in a row, of whatever batches, before the operator hears of it
+FAILING_SECONDS: Final = 10.0  # from the first failure, without a success: the operator is told
 UNDER_WAY_MAX: Final = 16  # batches
 UNDER_WAY_BYTES: Final = 1 << 20  # from which on no other one is begun
 # If one takes so much longer than the quickest, fewer are begun together: writes of clients are
@@ -45,7 +45,7 @@ class Recoder:
         "_allowance",
         "_clock",
         "_driver",
-        "_failures",
+        "_failing_since",
         "_last",
         "_named",
         "_pause_until",
@@ -70,7 +70,7 @@ class Recoder:
         self._under_way: dict[int, tuple[float, int]] = {}  # by position: since when, bytes
         self._quickest = inf  # seconds that a batch took
         self._width = 1  # so many may be under way
-        self._failures = 0  # since a batch was done
+        self._failing_since = inf  # the first failure after a batch was done
         self._named: set[CodedValue] = set()  # as in the way
         self.is_done = not driver.catalog.has_older_codes
         self.recoded = 0  # batches, since the start
@@ -171,9 +171,11 @@ class Recoder:
         """The values cannot be had now. Until they can, or nothing refers to them any more, the
         number of members stays as it is: so the operator is told which they are."""
         self.ended(position, well=False)
-        self._failures += 1
+        now = self._clock()
+        self._failing_since = min(self._failing_since, now)
         # A defragmentation waits for nothing, and counts its failures itself.
-        if not isinstance(error, Corrupt) and (self.is_done or self._failures < ATTEMPTS):
+        is_stuck = not self.is_done and now - self._failing_since >= FAILING_SECONDS
+        if not (is_stuck or isinstance(error, Corrupt)):
             return
         report = self._driver.report
         for key, value in keyed:
@@ -188,7 +190,7 @@ class Recoder:
         since, _ = self._under_way.pop(position, (-inf, 0))
         seconds = self._clock() - since
         if well:
-            self._failures = 0
+            self._failing_since = inf
             self._quickest = min(self._quickest, seconds)
         is_quick = well and seconds < self._quickest + SLOW_SECONDS
         self._width = min(UNDER_WAY_MAX, self._width + 1) if is_quick else max(1, self._width - 1)

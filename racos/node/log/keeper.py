@@ -194,7 +194,7 @@ class Keeper:
         prefetch = self._prefetches[peer]
         chunk = self.catalog.chunk(position, frontier, prefetch)
         prefetch.then = again if prefetch.busy and chunk.end == position else None
-        if chunk.end == position and self.forgets and self.catalog.is_lost_history(position):
+        if chunk.end == position and self.catalog.is_lost_history(position):
             self._send(peer, Behind(position + 1))
         return chunk
 
