@@ -35,12 +35,17 @@ _VALUES = Range(b"k", b"l")
 def _cannot_help(driver: Driver, position: int) -> bool:
     """Whether it has no history to tell from there on, and a state with a damaged descriptor."""
     catalog = driver.catalog
-    if position >= driver.frontier:
-        return False
     is_known = position >= catalog.past.told_from
     if is_known and catalog.chunk(position, driver.frontier).end > position:
         return False
     return any(map(catalog.settled, catalog.reading.damaged))
+
+
+def is_held_back(drivers: Sequence[Driver]) -> bool:
+    """Whether one is behind, and damage keeps all that are ahead from bringing it further."""
+    last = min([each.frontier for each in drivers], default=0)
+    ahead = [each for each in drivers if each.frontier > last]
+    return bool(ahead) and all(_cannot_help(each, last) for each in ahead)
 
 
 class Probe(Client):
@@ -186,8 +191,7 @@ class BareMajority:
         """For a guard, and so for all later writes, or for a state of which a descriptor is
         damaged; with more disks missing than is promised."""
         drivers = [each.driver for each in self._running() if each.driver is not None]
-        last = min([each.frontier for each in drivers], default=0)
-        waits = any(each.applier.stuck or _cannot_help(each, last) for each in drivers)
+        waits = any(each.applier.stuck for each in drivers) or is_held_back(drivers)
         return waits and not self._has_values(self._newest())
 
     def _has_values(self, members: Members) -> bool:

@@ -16,6 +16,7 @@ from racos.sim.campaign import Failure, run_one
 from racos.sim.clients import Client, Record
 from racos.sim.events import Events
 from racos.sim.options import Options
+from tests.node.test_rot import with_a_rotten_batch
 
 
 def world(seed: int, *faults: str, calls: int = 400) -> Options:
@@ -72,6 +73,29 @@ def test_history_that_cannot_be_read_is_no_excuse_while_enough_disks_are_sound(m
     worlds = (replace(world(seed, calls=60), live_within=4.0) for seed in range(10))
     failures = (each for each in map(run_one, worlds) if isinstance(each, Failure))
     assert any("no write through" in each.text for each in failures)
+
+
+@pytest.mark.parametrize(
+    ("size", "lanes", "seconds", "is_excused"),
+    [
+        pytest.param(300, (1, 2), 0.2, True, id="the state needs it"),
+        pytest.param(300, (1, 2), 0.0, False, id="earlier batches can be told"),
+        pytest.param(300, (0, 1, 2), 0.2, False, id="another has it"),
+        pytest.param(300, (1,), 0.2, False, id="nobody is behind"),
+        pytest.param(40, (1, 2), 0.2, False, id="the state is whole"),
+    ],
+)
+def test_when_a_rotten_batch_excuses_a_wait(size, lanes, seconds, is_excused):
+    """In 0.2 s lane 2 comes as far as that batch, and takes no state yet."""
+    cluster = with_a_rotten_batch(size)
+    cluster.driver(1).catalog.chunk(0, cluster.driver(1).frontier)  # finds the damage
+    cluster.run(seconds)
+    if 0 in lanes:
+        cluster.split(0, 1)
+        cluster.split(0, 2)
+        cluster.start(0)
+        cluster.run(0.1)
+    assert majority.is_held_back([cluster.driver(lane) for lane in lanes]) is is_excused
 
 
 @pytest.mark.slow
