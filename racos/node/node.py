@@ -303,6 +303,8 @@ class Node:
         gc.collect()
         gc.freeze()
         gc.set_threshold(20_000, 20, 50)
+        if self._data.room.is_short:  # later only changes are told
+            self._tell_room()
         self._on_timer()
         return self
 
@@ -684,10 +686,14 @@ class Node:
     def _work(self) -> Work:
         return Work(thread_time(), self.flusher.seconds_in_place, self.flusher.large_commits)
 
+    def _tell_room(self) -> None:
+        room = self._data.room
+        log.warning("disk.%s free_bytes=%d", room.state, room.free_bytes)
+
     def _watch_room(self, now: float) -> None:
         room, index = self._data.room, self._data.index
         if room.tick(now):
-            log.warning("disk.%s free_bytes=%d", room.state, room.free_bytes)
+            self._tell_room()
             self._alarm_keeper.hurry()
             self._compact_at = now
         self.driver.keeper.is_cramped = room.is_cramped

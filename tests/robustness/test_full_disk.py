@@ -272,6 +272,15 @@ async def test_a_state_that_does_not_fit_is_not_installed_and_comes_when_it_does
         assert "state.wrong" not in logged()
 
 
+async def test_a_start_on_a_disk_that_is_short_already_says_so() -> None:
+    with full(1) as cluster:
+        cluster.kill("n1")
+        cluster.disk("n1").fill(MIB)
+        cluster.start("n1")
+        await until("short", is_short(cluster, True))
+        assert cluster.log_path("n1").read_text().count("disk.short free_bytes=") == 1
+
+
 async def test_a_first_start_on_a_full_disk_names_the_directory() -> None:
     cluster = SmallDiskCluster(1, {"n1": DISK_BYTES})
     with contextlib.closing(cluster):
