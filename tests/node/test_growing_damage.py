@@ -17,6 +17,7 @@ from racos.node.log.cleaner import Space
 from racos.storage.segment import segment_name
 from tests.node.growing import Growing
 from tests.node.test_growing import agreed
+from tests.node.test_scrubber import flip_on
 
 LARGE = bytes(range(250)) * 12
 
@@ -41,9 +42,7 @@ def test_the_last_voter_gets_a_damaged_descriptor_from_the_one_that_leaves():
     place = driver.catalog.descriptor_place(driver.catalog.held_places()[0][0])
     cluster.remove(2, through=1)
     assert cluster.run(2.0, lambda: driver.succession.is_closing)
-    content = bytearray(disk.content(segment_name(place.segment)))
-    content[place.offset + 5] ^= 8
-    disk.overwrite(segment_name(place.segment), bytes(content))
+    flip_on(disk, segment_name(place.segment), place.offset + 5)
     assert cluster.run(9.0, agreed(cluster, 1)), cluster.describe()
     assert cluster.value(1, b"a") == LARGE
 
@@ -150,9 +149,7 @@ def test_a_recoding_names_the_very_keys_that_are_in_its_way():
     catalog, disk = cluster.driver(1).catalog, cluster.members[1].disk
     (places,) = catalog.settled(catalog.held_places()[0][0]).fragments.values()
     for place in (places[1], places[3]):
-        content = bytearray(disk.content(segment_name(place.segment)))
-        content[place.offset] ^= 8
-        disk.overwrite(segment_name(place.segment), bytes(content))
+        flip_on(disk, segment_name(place.segment), place.offset)
     left_alone(cluster)
     for lost in (["b"], ["b", "d"]):
         cluster.run(25.0)

@@ -52,9 +52,13 @@ def passes(cluster: Cluster, lane: int, count: int = 2) -> None:
 
 
 def flip(cluster: Cluster, lane: int, name: str, offset: int) -> None:
-    content = bytearray(cluster.disks[lane].content(name))
+    flip_on(cluster.disks[lane], name, offset)
+
+
+def flip_on(disk, name: str, offset: int) -> None:
+    content = bytearray(disk.content(name))
     content[offset] ^= 8
-    cluster.disks[lane].overwrite(name, bytes(content))
+    disk.overwrite(name, bytes(content))
 
 
 def bad_sector(monkeypatch, cluster: Cluster, lane: int, place: Place, code=errno.EIO) -> None:
