@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from bench import settling
 from bench.cases import Case
 from bench.compare import Filled, Plan, Session, Turn, compare, specs_of
 from bench.drive import BenchError
@@ -230,7 +231,8 @@ class Notes:
 
 @pytest.mark.process
 @pytest.mark.slow
-def test_progress_of_a_long_filling_is_shown(etcd: Supervisor) -> None:
+def test_progress_of_a_long_filling_is_shown(etcd: Supervisor, monkeypatch) -> None:
+    monkeypatch.setattr(settling, "LEAST_SECONDS", 0.1)
     plan = Plan(
         cases=(Case.parse("count:256:4,keys=60k"),),
         systems=("etcd",),
