@@ -223,20 +223,20 @@ class Client:
 
     # Watches.
 
+    async def next_revision(self, key: Text) -> int:
+        """The `start` of a watch of this key or prefix that misses nothing from now on."""
+        request = pb.RangeRequest(key=encoded(key) or b"\0", count_only=True)
+        return (await self._reader.range(request, self._timeout)).revision + 1
+
     async def watch(
         self, key: Text, *, prefix: bool = False, start: int = 0
     ) -> AsyncGenerator[Event]:
-        """Events from the revision `start` on (0: from now on), each once, in order, through any
-        failure of members. Raises Compacted if some are not kept any more."""
+        """Events from the revision `start` on (0: from when the first is waited for), each once, in
+        order, through any failure of members. Raises Compacted if some are not kept any more."""
         first = encoded(key)
         end = end_of(first) if prefix else b""
-        first = first or b"\0"
-        if not start:
-            now = await self._reader.range(
-                pb.RangeRequest(key=first, count_only=True), self._timeout
-            )
-            start = now.revision + 1
-        answers = follow(self._connection, first, end, start, self._settings.attempt)
+        start = start or await self.next_revision(key)
+        answers = follow(self._connection, first or b"\0", end, start, self._settings.attempt)
         async with aclosing(answers):
             async for answer in answers:
                 for event in answer.events:

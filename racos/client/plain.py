@@ -263,7 +263,12 @@ class Client:
     def leader(self, name: Text) -> bytes | None:
         return self.run(self._client.leader(name))
 
+    def next_revision(self, key: Text) -> int:
+        return self.run(self._client.next_revision(key))
+
     def watch(self, key: Text, *, prefix: bool = False, start: int = 0) -> Iterator[Event]:
+        """Without `start`, from this call on."""
+        start = start or self.next_revision(key)
         return self.iterate(self._client.watch(key, prefix=prefix, start=start))
 
     def iterate(self, source: AsyncGenerator[T]) -> Iterator[T]:

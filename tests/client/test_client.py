@@ -185,6 +185,42 @@ class TestSessions:
             assert len(set(await asyncio.gather(*(read(session, key) for key in range(20))))) == 1
         await writing
 
+    async def test_what_is_staged_last_counts(self, client: Client) -> None:
+        await client.write([Put("t/a", "1"), Put("t/b", "1")])
+        session = client.session()
+        session.put("t/a", "2")
+        session.delete("t/a")
+        session.delete("t/b")
+        session.put("t/b", "2")
+        assert [await session.get("t/a"), await session.get("t/b")] == [None, b"2"]
+        assert await client.get("t/a")
+        await session.commit()
+        assert [(kv.key, kv.value) for kv in (await client.list("t/")).items] == [(b"t/b", b"2")]
+
+    async def test_one_that_only_reads_writes_nothing(self, client: Client) -> None:
+        done = await client.put("t/a", "1")
+        session = client.session()
+        await session.get("t/a")
+        later = await client.put("t/a", "2")
+        assert done.revision <= (await session.commit()).revision < later.revision
+        assert (await client.list("t/")).revision == later.revision
+
+    @pytest.mark.parametrize("writes", [False, True])
+    async def test_it_commits_only_what_is_demanded(self, client: Client, writes: bool) -> None:
+        async def commit(held) -> None:
+            session = client.session()
+            session.demand(held)
+            if writes:
+                session.put("t/a", "1")
+            await session.commit()
+
+        async with client.lock("t/lock") as turn:
+            await commit(held := turn.held)
+        await client.delete("t/a")
+        with pytest.raises(Conflict):
+            await commit(held)
+        assert await client.get("t/a") is None
+
     async def test_tries_are_bounded(self, client: Client) -> None:
         tries = 0
 
@@ -269,6 +305,15 @@ class TestLeases:
 
 
 class TestWatches:
+    async def test_without_a_start_it_has_nothing_of_before(self, client: Client) -> None:
+        await client.put("t/a", "before")
+        async with aclosing(client.watch("t/", prefix=True)) as events:
+            first = asyncio.ensure_future(anext(events))
+            async with asyncio.timeout(PATIENCE):
+                while not first.done():
+                    await client.put("t/b", "after")
+            assert first.result().value == b"after"
+
     async def test_compaction_is_told(self, client: Client, address: str) -> None:
         first = await client.put("t/a", "1")
         second = await client.put("t/a", "2")
@@ -310,6 +355,28 @@ def test_the_plain_client_does_the_same(address: str) -> None:
         key = client.reserve()
         assert client.resolve(key) is None
     assert "racos-client" not in {thread.name for thread in threading.enumerate()}
+
+
+def test_sessions_and_elections_of_the_plain_client(address: str) -> None:
+    with plain.Client(address) as client:
+        session = client.session()
+        session.put("p/c", "1")
+        assert session.commit().revision == client.get("p/c").revision
+        with client.lead("p/boss", "anna"):
+            assert client.leader("p/boss") == b"anna"
+        assert client.leader("p/boss") is None
+
+
+def test_a_plain_watch_begins_when_it_is_called(address: str) -> None:
+    with plain.Client(address) as client:
+        events = client.watch("p/d")
+        client.put("p/d", "1")
+        later = threading.Timer(0.5, client.put, ("p/d", "2"))  # so that there is an event
+        later.start()
+        first = next(events)
+        later.cancel()
+        later.join()
+        assert first.value == b"1"
 
 
 def test_what_is_not_read_to_its_end_is_closed_from_the_outside_in(address: str) -> None:
