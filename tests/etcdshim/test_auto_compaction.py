@@ -10,6 +10,7 @@ import pytest
 from etcdshim import auto_compaction
 from etcdshim.auto_compaction import HOUR, ByRevision, ByTime, compact_by
 from etcdshim.memory_backend import MemoryBackend
+from racos.errors import RequestTimedOut
 from racos.mvcc.command import Compact, Put
 
 
@@ -105,6 +106,38 @@ async def test_another_member_compacts_if_that_one_does_not(monkeypatch, until_l
         await backend.propose(Put(b"k"))
     await compact_by(Looks(1), backend, stop)
     assert bool(own) == (until_look < 30)
+
+
+async def test_a_compaction_that_fails_is_told_and_tried_again(caplog):
+    stop, schedule, failures = asyncio.Event(), ByRevision(1), [RequestTimedOut()]
+
+    class Failing(MemoryBackend):
+        def propose(self, command):
+            if isinstance(command, Compact):
+                if failures:
+                    raise failures.pop()
+                stop.set()
+            return super().propose(command)
+
+    backend, schedule.every = Failing(), 0.001
+    for _ in range(5):
+        await backend.propose(Put(b"k"))
+    await asyncio.wait_for(compact_by(schedule, backend, stop), 5)
+    assert backend.compact_revision == 5
+    assert caplog.messages == [
+        "compaction.failed revision=5: etcdserver: request timed out; tried again"
+    ]
+
+
+async def test_what_was_compacted_by_hand_is_no_failure(caplog):
+    backend, stop, schedule = MemoryBackend(), asyncio.Event(), ByRevision(1)
+    schedule.every = 0.001
+    for _ in range(5):
+        await backend.propose(Put(b"k"))
+    await backend.propose(Compact(6))
+    schedule.done = lambda _now, _revision: stop.set()
+    await asyncio.wait_for(compact_by(schedule, backend, stop), 5)
+    assert not caplog.records
 
 
 async def test_a_member_without_a_quorum_does_not_try(monkeypatch):

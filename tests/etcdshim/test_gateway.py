@@ -6,9 +6,10 @@ import asyncio
 import json
 import socket
 import struct
-from base64 import b64encode
+from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from hashlib import sha256
 from typing import Any
 
 import pytest
@@ -20,6 +21,8 @@ from etcdshim.http2.frames import DATA, END_HEADERS, END_STREAM, HEADERS, frame
 from etcdshim.memory_backend import MemoryBackend
 from etcdshim.rpc.asgi import GrpcApp, GrpcLimits
 from etcdshim.rpc.wire import Event
+from racos.backup.source import Source
+from tests.backup.files import save
 from tests.etcdshim.asgi_support import PATIENCE, plain_http, running
 from tests.etcdshim.http2.peer import RawPeer
 
@@ -54,7 +57,7 @@ class Client:
     @classmethod
     async def connect(cls, address: str) -> Client:
         host, _, port = address.rpartition(":")
-        return cls(*await asyncio.open_connection(host, int(port)))
+        return cls(*await asyncio.open_connection(host, int(port), limit=1 << 20))
 
     def ask(self, path: str, body: Any = "", method: str = "POST", **headers: str) -> None:
         sent = (body if isinstance(body, str) else json.dumps(body)).encode()
@@ -215,6 +218,61 @@ async def test_a_request_that_goes_on(client: Client, app: GrpcApp) -> None:
     assert (await client.next())["result"]["canceled"] is True
     await client.close()
     await wait_calls(app, some=False)
+
+
+async def test_what_cannot_be_read_ends_the_request_and_not_the_watch(client, address, app):
+    client.begin("/v3/watch")
+    client.more('{"create_request":{"key":"YQ=="}}{"create_request":7}')
+    assert (await client.next())["result"]["created"] is True
+    client.more('{"cancel_request":{}}')
+    writer = await Client.connect(address)
+    await ask(writer, "/v3/kv/put", {"key": "YQ=="})
+    assert (await client.next())["result"]["events"]
+    await writer.close()
+    await client.close()
+    await wait_calls(app, some=False)
+
+
+async def test_a_stream_that_is_cut_within_its_first_object(client):
+    status, answer = await ask(client, "/v3/watch", '{"create_request":')
+    assert (status, answer["message"]) == (500, "unexpected EOF")
+
+
+async def test_observe(client, address, app):
+    leader = await Client.connect(address)
+    _, won = await ask(leader, "/v3/election/campaign", {"name": text("e"), "value": text("1")})
+    client.ask("/v3/election/observe", {"name": text("e")})
+    assert (await client.next())["result"]["kv"]["value"] == text("1")
+    await ask(leader, "/v3/election/proclaim", {"leader": won["leader"], "value": text("2")})
+    assert (await client.next())["result"]["kv"]["value"] == text("2")
+    await leader.close()
+    await client.close()
+    await wait_calls(app, some=False)
+
+
+async def test_a_snapshot_comes_whole(client, tmp_path):
+    for number in range(5):
+        await ask(client, "/v3/kv/put", {"key": text(f"k{number}"), "value": text("v" * 30_000)})
+    client.ask("/v3/maintenance/snapshot", "{}")
+    data = b""
+    while len(data) < 32 or sha256(data[:-32]).digest() != data[-32:]:
+        data += b64decode((await client.next())["result"]["blob"])
+    assert await client.reader.readuntil(b"0\r\n\r\n")
+    with Source(save(tmp_path / "backup.db", data)) as source:
+        assert source.state().revision == 6
+
+
+@pytest.mark.parametrize("path", ["/v3/kv/put", "/v3/watch"])
+async def test_a_client_that_leaves_within_its_request(client, address, app, path, caplog):
+    other = await Client.connect(address)
+    other.begin(path)
+    other.more('{"key":"YQ=="' + "}" * (path != "/v3/watch"))
+    other.writer.write_eof()
+    await asyncio.wait_for(other.reader.read(), PATIENCE)
+    await other.close()
+    assert "kvs" not in (await ask(client, "/v3/kv/range", {"key": "YQ=="}))[1]
+    assert not any(app.statistics().values())
+    assert not caplog.records
 
 
 async def test_keep_alive(client: Client) -> None:

@@ -112,6 +112,27 @@ async def test_a_restart_forgets_nothing(world: World) -> None:
     assert (world.directory / TIMELINE_NAME).stat().st_size == size
 
 
+async def test_a_long_timeline_is_thinned_on_disk_too(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("etcdshim.timekeeper.THIN_LENGTH", 50)
+    world = World(tmp_path)
+    await world.pass_time(45, writes=True)
+    await world.backend.propose(Compact(40))
+    await world.pass_time(15, writes=True)
+    assert len((tmp_path / TIMELINE_NAME).read_bytes().splitlines()) == 22
+    world.start()
+    for second in range(40, 60):
+        assert (await world.keeper.find(NOON + second + 0.5)).best == second + 1
+
+
+async def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, caplog) -> None:
+    (tmp_path / TIMELINE_NAME).symlink_to(TIMELINE_NAME)
+    world = World(tmp_path)
+    assert caplog.messages[0].startswith(f"revisions.unreadable file={tmp_path / TIMELINE_NAME}: ")
+    await world.pass_time(3, writes=True)
+    world.start()
+    assert (await world.keeper.find(NOON + 2.5)).best == 3
+
+
 async def test_damaged_lines_are_named_and_left_out(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -35,7 +35,7 @@ class Pki:
         self.authority.issue(name, hosts, days).save(cert, key)
         return str(cert), str(key)
 
-    def revoke(self, *certs: str) -> str:
+    def revoke(self, *certs: str, encoding: Encoding = Encoding.PEM) -> str:
         """The path of a list with these certificates."""
         now = datetime.now(UTC)
         builder = (
@@ -50,7 +50,7 @@ class Pki:
             builder = builder.add_revoked_certificate(entry.build())
         path = self.directory / "revoked.crl"
         signed = builder.sign(self.authority.key, hashes.SHA256())
-        path.write_bytes(signed.public_bytes(Encoding.PEM))
+        path.write_bytes(signed.public_bytes(encoding))
         return str(path)
 
     def settings(self, name: str = "server", **more: object) -> TlsSettings:

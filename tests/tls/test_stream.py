@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from racos.listeners import stop_listening
+from racos.tls import addresses
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
@@ -151,6 +155,62 @@ async def test_revoked_and_disallowed_clients_are_refused(pki: Pki) -> None:
                 await say(server.port, pki.client(cert, key), b"hello")
             assert reason in await server.reason()
             assert server.names == []
+
+
+async def test_a_list_of_revoked_ones_may_be_in_der(pki: Pki) -> None:
+    cert, key = pki.issue("eve", ())
+    settings = pki.settings(crl_file=pki.revoke(cert, encoding=Encoding.DER))
+    async with serving(Credentials(settings, "clients")) as server:
+        with pytest.raises((OSError, asyncio.IncompleteReadError)):
+            await say(server.port, pki.client(cert, key), b"hello")
+        assert "is revoked (serial" in await server.reason()
+
+
+async def test_a_changed_record_ends_the_connection_and_reaches_nobody(pki: Pki) -> None:
+    async with serving(Credentials(pki.settings(), "clients")) as server:
+        context = pki.client(*pki.issue("alice", ()))
+        _, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context)
+        os.write(writer.get_extra_info("socket").fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
+        assert "bad record mac" in await server.reason()
+        assert server.names == []
+        writer.transport.abort()
+
+
+async def test_who_is_not_read_from_is_held_back_and_loses_nothing(pki: Pki) -> None:
+    async with serving(Credentials(pki.settings(), "clients")) as server:
+        context = pki.client(*pki.issue("alice", ()))
+        reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context)
+        writer.write(b"a")
+        assert await reader.readexactly(1) == b"a"
+        (stream,) = server.open
+        stream.pause_reading()
+        writer.write(b"b")
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(reader.readexactly(1), 0.05)
+        stream.resume_reading()
+        assert await asyncio.wait_for(reader.readexactly(1), 5) == b"b"
+        writer.transport.abort()
+
+
+@pytest.mark.parametrize(
+    ("name", "is_let_in"), [("n1.example", True), ("n2.example", False), ("*.example", False)]
+)
+async def test_a_name_counts_that_leads_to_an_address_without_a_name(name, is_let_in, monkeypatch):
+    """The names are this test's own: nobody is asked for them."""
+
+    async def name_of(_loop, _address, _flags):
+        raise socket.gaierror
+
+    async def addresses_of(_loop, host, _port, **_options):
+        known = {"n1.example": "10.0.0.1", "n2.example": "10.0.0.2", "*.example": "10.0.0.1"}
+        if host not in known:
+            raise socket.gaierror
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (known[host], 0))]
+
+    resolver = type("Resolver", (), {"getnameinfo": name_of, "getaddrinfo": addresses_of})()
+    monkeypatch.setattr(addresses, "asyncio", SimpleNamespace(get_running_loop=lambda: resolver))
+    certificate = {"subjectAltName": (("DNS", "gone.example"), ("DNS", name))}
+    assert (await addresses.misplaced(certificate, "10.0.0.1") is None) == is_let_in
 
 
 @pytest.mark.parametrize("host", ["a.example", "x.b.example", "10.0.0.9"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator
 from contextlib import suppress
 
@@ -155,3 +156,36 @@ async def test_a_connection_is_closed_when_it_is_idle_and_not_before(address, mo
     assert await asyncio.wait_for(reader.read(), PATIENCE) == b""
     writer.close()
     await writer.wait_closed()
+
+
+LARGE = 12 << 20  # more than sockets hold
+
+
+async def ask_large(address):
+    host, _, port = address.rpartition(":")
+    reader, writer = await asyncio.open_connection(host, int(port))
+    writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+    writer.write(b"POST /x HTTP/1.1\r\nhost: h\r\ncontent-length: %d\r\n\r\n" % LARGE)
+    writer.write(bytes(LARGE))
+    await asyncio.wait_for(reader.readuntil(b"POST /x? "), PATIENCE)
+    return reader, writer
+
+
+async def test_who_was_slow_to_read_gets_all_and_is_not_cut_later(address, monkeypatch):
+    monkeypatch.setattr("etcdshim.http2.http1._STALL_SECONDS", 0.5)
+    reader, writer = await ask_large(address)
+    await asyncio.sleep(0.05)
+    assert await asyncio.wait_for(reader.readexactly(LARGE), PATIENCE) == bytes(LARGE)
+    await asyncio.sleep(0.5)
+    writer.write(b"GET /next HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
+    assert (await asyncio.wait_for(reader.read(), PATIENCE)).endswith(b"GET /next? ")
+    writer.close()
+    await writer.wait_closed()
+
+
+async def test_who_does_not_read_does_not_hold_up_the_end():
+    async with running("own", GrpcApp({}, echo)) as address:
+        reader, writer = await ask_large(address)
+    with suppress(ConnectionError):
+        assert len(await asyncio.wait_for(reader.read(), PATIENCE)) < LARGE
+    writer.transport.abort()
