@@ -38,3 +38,14 @@ def test_a_refusal_is_on_stderr_wherever_the_log_goes(tmp_path: Path) -> None:
     assert "/proc/racos" in told
     assert path.read_text().endswith(f"{told}\n")
     assert f"{path}/x" in refusal(serve(flags(tmp_path, f"{outputs}/x")))
+
+
+def test_a_full_log_is_put_aside(tmp_path: Path) -> None:
+    path, old = tmp_path / "racos.log", "an old line\n" * 100_000
+    path.write_text(old)
+    more = ["--enable-log-rotation", '--log-rotation-config-json={"maxsize":1}']
+    with serving(flags(tmp_path, f"--log-outputs=stderr,{path}", *more)) as process:
+        process.terminate()
+        assert process.wait(30) == 0
+    assert [each.read_text() for each in tmp_path.glob("racos-*.log")] == [old]
+    assert "ready to serve client requests" in path.read_text()

@@ -81,6 +81,8 @@ class TestFlags:
         given = '--log-rotation-config-json={"maxsize": 5, "MaxBackups": 3, "compress": true}'
         assert self.read(*rotated, given).log_rotation == Rotation(5, 0, 3, False, True)
         assert self.read(given).log_rotation is None
+        for outputs in ("stderr,a.log", "stdout,a.log,stderr", "stderr,stdout"):
+            assert self.read(f"--log-outputs={outputs}", "--enable-log-rotation").log_rotation
 
     @pytest.mark.parametrize(
         ("flags", "told"),
@@ -89,8 +91,8 @@ class TestFlags:
             ("--logger=capnslog", "want one of zap"),
             ("--log-outputs=default,a.log", "stands alone"),
             ("--log-outputs=systemd/journal", "write to stderr"),
-            ("--enable-log-rotation", "must be a single file"),
-            ("--enable-log-rotation --log-outputs=a,b", "must be a single file"),
+            ("--enable-log-rotation", "must have a single file"),
+            ("--enable-log-rotation --log-outputs=a,b", "must have a single file"),
         ],
     )
     def test_what_cannot_be_is_told(self, flags: str, told: str) -> None:

@@ -39,8 +39,9 @@ def rotation_of(given: Given, outputs: tuple[str, ...]) -> Rotation | None:
     """None if files are not rotated. Raises ConfigError."""
     if not given.truth("enable-log-rotation"):
         return None
-    if len(outputs) != 1 or outputs[0] in STREAMS:
-        raise ConfigError("--enable-log-rotation: --log-outputs must be a single file then")
+    files = [output for output in outputs if output not in STREAMS]
+    if len(files) > 1 or (len(outputs) == 1 and not files):  # as etcd, which lets two streams pass
+        raise ConfigError("--enable-log-rotation: --log-outputs must have a single file then")
     try:
         fields = json.loads(given.text(_FLAG.removeprefix("--")))
     except (ValueError, RecursionError) as error:
