@@ -27,6 +27,7 @@ _SAVE_SECONDS: Final = 0.25  # between positions
 _CHECK_SECONDS: Final = 5.0
 _LOOK_SECONDS: Final = 1.0  # between two looks at whether the store has gone back
 _MARK_SECONDS: Final = 5.0
+_CUTS_TOLD: Final = 2
 _LAST_SECONDS: Final = 10.0  # for what is in flight at the end
 _BARRIER: Final = b"?"
 _UNDONE: Final = (
@@ -43,6 +44,7 @@ class Sender:
         self._links = Links(settings.broker, f"racos-{settings.name}-out")
         self._mark = f"{ROOT.decode()}{settings.name}/position"
         self._suspects = Suspects()
+        self._cut_at_mark = 0  # connections in a row: so some brokers refuse a topic
 
     async def connect(self) -> Link:
         """The first time. Raises ClusterError."""
@@ -192,7 +194,14 @@ class Sender:
         if position[1:] != (self._outward.prefix, self._outward.topics.text):
             _LOG.info("--prefix or --topic is new: sending all keys")
             return 0
+        if self._cut_at_mark == _CUTS_TOLD:
+            _LOG.error(
+                "the broker closes the connection at topic %s: let this user write and read it",
+                self._mark,
+            )
+        self._cut_at_mark += 1
         marked = await self._marked(link)
+        self._cut_at_mark = 0
         if 0 < position.revision < (marked or 0) or await self._ledger.is_undone():
             _LOG.warning(_UNDONE)
             return 0
