@@ -185,6 +185,13 @@ def test_one_of_several_members(tmp_path: Path) -> None:
     assert "for each of the 3 members" in refusal(tmp_path / "c", several)
 
 
+def test_the_last_one_of_several(tmp_path: Path) -> None:
+    removed = pb.Entry(index=2, type=1, data=pb.ConfChange(type=1, node_id=2).SerializeToString())
+    make(tmp_path, buckets(1, (1, 2)), log([pb.Entry(index=1), removed, put(3, b"new")])[0])
+    assert take_over(config(tmp_path), read)
+    assert start(config(tmp_path)).store.revision == 3
+
+
 def test_users_and_what_they_were_refused(tmp_path: Path) -> None:
     """A log with the plain password is of etcd 3.4; `ann` may write nothing."""
     ann = {"username": "ann", "auth_revision": 4}

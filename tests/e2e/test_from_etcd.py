@@ -168,3 +168,29 @@ def test_what_only_etcd_can_settle_is_refused_with_advice_that_works():
         shutil.copytree(etcd.data_path("n1"), racos.data_path("n1"))
     with racos, channel(racos.endpoints()[0]) as open_channel:
         assert list(KVStub(open_channel).Range(everything).kvs) == acknowledged
+
+
+ACCOUNTS = """
+user add ann:a, user add bob:b, user add cert --no-password, role add one, role add two,
+role add three, role grant-permission one read a, role grant-permission one write b --prefix,
+user grant-role ann one, user grant-role ann two, user grant-role ann three, user delete bob,
+user revoke-role ann two, role delete three, role revoke-permission one b --prefix
+"""
+LOOKS = ("user list", "role list", "user get ann", "user get cert", "role get one")
+
+
+def test_what_was_taken_from_users_stays_so():
+    """etcd 3.5.1 has all of it in its log alone."""
+
+    def told(cluster, lines):
+        return [etcdctl(f"--endpoints={cluster.endpoints()[0]}", *line.split()) for line in lines]
+
+    with EtcdCluster(1, flags=(*FAST, LAZY, "--bcrypt-cost=4")) as etcd:
+        told(etcd, ACCOUNTS.split(","))
+        before = told(etcd, LOOKS)
+        etcd.kill("n1")
+        racos = LocalCluster(1)
+        shutil.copytree(etcd.data_path("n1"), racos.data_path("n1"))
+    with racos:
+        assert told(racos, LOOKS) == before
+    assert before[:3] == ["ann\ncert\n", "one\ntwo\n", "User: ann\nRoles: one\n"]
