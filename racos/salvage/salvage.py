@@ -26,6 +26,7 @@ from racos.node.disk.datadir import LOG_FOLDER, aside
 from racos.node.settings.identity import recall
 from racos.salvage.remains import Remains
 from racos.salvage.state import State, common_generations
+from racos.salvage.strangers import strangers
 from racos.salvage.survivor import BadIndex, Progress, Survivor
 from racos.salvage.values import Values
 from racos.storage.identity import IDENTITY_NAME, DirectoryLock, Identity, IdentityError
@@ -113,6 +114,11 @@ def salvage(
                     stack.callback(survivors[-1].close)
         if not survivors:
             raise NotSalvaged("none of these directories has a log or an index")
+        if pair := strangers(survivors):
+            raise NotSalvaged(
+                f"{pair[1]} is of another cluster than {pair[0]}, though both were founded with "
+                "the same flags: leave out the directories of the former one"
+            )
         # It is removed unasked, so it has a name that nobody gives to a copy of their data.
         scratch = target.with_name(f"{target.name}.racos-scratch")
         stack.callback(shutil.rmtree, scratch, ignore_errors=True)

@@ -136,6 +136,15 @@ class Survivor:
         return not self.is_aside and (written is None or written.kept)
 
     @property
+    def number(self) -> int:
+        """That of the directory (racos.storage.vow); 0 if it has none, or has not taken part."""
+        try:
+            written = read_vow(self._disk)
+        except Damaged:
+            return 0
+        return written.nonce if written is not None and written.kept else 0
+
+    @property
     def written_at(self) -> float:
         """When the log was written last, by the clock of its machine; 0: never."""
         times = [0.0]

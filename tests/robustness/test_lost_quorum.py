@@ -264,3 +264,20 @@ def test_the_new_cluster_shows_all_that_the_old_one_did(tmp_path: Path) -> None:
         assert {at: found.keys[at] for at in held.keys} == held.keys
         assert found.events[:-1] == held.events
         assert found.leases == held.leases
+
+
+def test_a_directory_of_a_former_cluster_with_the_same_flags_is_refused(three, tmp_path):
+    """It is further, so its keys would take the place of the present ones."""
+    for number in range(5):
+        etcdctl(f"--endpoints={three.endpoint('n3')}", "put", f"former{number}", "")
+    three.stop_all()
+    for name in three.names:
+        shutil.move(three.data_path(name), tmp_path / name)
+    three.start_all()
+    three.wait_ready()
+    etcdctl(f"--endpoints={three.endpoint('n1')}", "put", "present", "")
+    three.stop_all()
+    left = [str(three.data_path(name)) for name in ("n1", "n2")]
+    done = racos("salvage", *left, str(tmp_path / "n3"), "--to", str(tmp_path / "out.db"))
+    assert done.code == 1
+    assert f"{tmp_path / 'n3'} is of another cluster than {left[0]}, though" in done.err
