@@ -98,8 +98,16 @@ def memory_server() -> Iterator[str]:
 def channel(address: str) -> Iterator[grpc.Channel]:
     options = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
     with grpc.insecure_channel(address, options=options) as opened:
-        grpc.channel_ready_future(opened).result(PATIENCE_S)
+        _connect(opened)
         yield opened
+
+
+def _connect(opened: grpc.Channel) -> None:
+    """As `grpc.channel_ready_future`, whose thread holds up each close for 0.2 s."""
+    core, deadline = opened._channel, time.time() + PATIENCE_S
+    while (state := core.check_connectivity_state(True)) != grpc.ChannelConnectivity.READY.value[0]:
+        if not core.watch_connectivity_state(state, deadline).success:
+            raise grpc.FutureTimeoutError
 
 
 @contextmanager
