@@ -73,9 +73,10 @@ from racos.node.fragments.values import PARCEL_VALUE_BYTES_MAX
 from racos.node.growth.guides import Guides, Own
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
+from racos.node.integrity.acquaintance import Acquaintance, are_strangers
 from racos.node.integrity.comparison import Comparing
 from racos.node.integrity.scrubber import Scrubbing
-from racos.node.integrity.witness import PROGRESS_MARK, Progress, Witness
+from racos.node.integrity.witness import PROGRESS_MARK, TESTIMONY_BYTES, Progress, Witness
 from racos.node.joining import answer, ask_caller
 from racos.node.log.checkpoint import Flushes
 from racos.node.log.cleaner import Space
@@ -106,6 +107,7 @@ from racos.storage.log import Damaged, GroupCommit, LogError
 from racos.storage.record import SEGMENT_HEADER_BYTES
 from racos.tls.credentials import Credentials
 from racos.transport.frame import FRAME_BYTES_MAX, LENGTH_MAX
+from racos.transport.handshake import OtherFounding
 from racos.transport.tcp import Mesh, PeerStatistics
 
 T = TypeVar("T")
@@ -177,7 +179,7 @@ class Node:
             self.driver = self._start_driver()
             self._data.note_started()
             self._witness = self._make_witness()
-            self.mesh.testify(self._witness.testimony, self._on_testimony)
+            self.mesh.testify(self._testimony, self._on_testimony)
             self.flusher.has_other_work = self._is_mostly_read
             self.mesh.dismiss(self.driver.store.members.members.removed)
             self._follow_members()
@@ -719,7 +721,16 @@ class Node:
         if lane < len(self.identity.members):
             self.identity = moved(self.config.data_dir, self.identity, lane, urls)
 
+    def _acquaintance(self, member_id: int) -> Acquaintance:
+        return Acquaintance.of(self.identity, self._data.vow.written, member_id)
+
+    def _testimony(self, member_id: int) -> bytes:
+        return self._witness.testimony(member_id) + self._acquaintance(member_id).encode()
+
     def _on_testimony(self, member_id: int, said: bytes) -> bool:
+        theirs = Acquaintance.decode(said[TESTIMONY_BYTES:])
+        if are_strangers(self._acquaintance(member_id), theirs):
+            raise OtherFounding
         lacking = self._witness.lacking(member_id, said)
         if lacking and not self._stopped:
             proof = f"member {member_id:x} knows of {lacking} more records"

@@ -12,7 +12,9 @@ __all__ = [
     "PROTOCOL_VERSION",
     "Address",
     "Joining",
+    "Mutual",
     "OtherCode",
+    "OtherFounding",
     "Refused",
     "Removed",
     "Self",
@@ -82,7 +84,21 @@ class Stranger(Refused):
         self.urls = urls  # where it says that it is reached
 
 
-class OtherCode(Refused):
+class Mutual(Refused):
+    """Each end lets the other in, and refuses its welcome."""
+
+
+class OtherFounding(Mutual):
+    """The other end is of another cluster with the same ids."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "is of another cluster that was founded with the same flags: stop all members of the "
+            "former one, and start them on empty directories (docs/storage.md)"
+        )
+
+
+class OtherCode(Mutual):
     """The other end would code large values so that this one cannot read them."""
 
 
@@ -113,7 +129,7 @@ class Self(NamedTuple):
     origin: Callable[[int], int] = lambda _theirs: 0
     id: int = 0  # its own, if the members may get other lanes; else it is looked up
     # By member id: what ends a welcome, but not of earlier versions; and whether this member may go
-    # on after it was told that.
+    # on after it was told that, which may also raise Refused.
     testimony: Callable[[int], bytes] = lambda _id: b""
     on_testimony: Callable[[int, bytes], bool] = lambda _id, _said: True
 

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.supervisor import LocalCluster, State
 
-_BAD = ("CRITICAL", "Traceback", "internal_error")
+_BAD = ("CRITICAL", "Traceback", "internal_error", "founded with the same flags")
 _LOG_LINES = 40
 
 

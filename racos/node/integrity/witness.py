@@ -12,11 +12,12 @@ from math import inf
 from struct import Struct
 from typing import Final, NamedTuple
 
-__all__ = ["PROGRESS_MARK", "TELL_SECONDS", "Progress", "Witness"]
+__all__ = ["PROGRESS_MARK", "TELL_SECONDS", "TESTIMONY_BYTES", "Progress", "Witness"]
 
 PROGRESS_MARK: Final = b"\x07P"  # begins such a frame, and no other: no protobuf has a field 0
 TELL_SECONDS: Final = 0.25
 _LAYOUT: Final = Struct("<QQQ")
+TESTIMONY_BYTES: Final = _LAYOUT.size
 
 
 class Progress(NamedTuple):
