@@ -75,6 +75,12 @@ class TestFlags:
         config = self.read("--log-outputs=stdout,/var/log/racos.log,stdout")
         assert config.log_outputs == ("stdout", "/var/log/racos.log")
 
+    def test_levels_and_formats_as_etcd_takes_them(self) -> None:
+        levels = {"WARN": "warn", "warning": "warn", "dpanic": "panic", "": "info"}
+        for text, level in levels.items():
+            assert self.read(f"--log-level={text}").log_level == level
+        assert self.read("--log-format=").log_format == "console"
+
     def test_rotation(self) -> None:
         rotated = ("--log-outputs=a.log", "--enable-log-rotation")
         assert self.read(*rotated).log_rotation == Rotation(100, 0, 0, False, False)

@@ -31,7 +31,7 @@ from racos.node.settings.flags import (
     read,
 )
 from racos.node.settings.identity import Members, recall, update
-from racos.node.settings.logs import Rotation, outputs_of, rotation_of
+from racos.node.settings.logs import Rotation, level_of, outputs_of, rotation_of
 from racos.storage.identity import IDENTITY_NAME, Identity, IdentityError
 from racos.tls.settings import TlsSettings
 from racos.unix_socket import socket_path
@@ -230,8 +230,8 @@ def _configure(given: Given) -> NodeConfig:
         auth_token_ttl=given.number("auth-token-ttl") or AUTH_TOKEN_SECONDS,
         bcrypt_cost=_bcrypt_cost(given.number("bcrypt-cost")),
         access=access_of(given),
-        log_level=given.text("log-level"),
-        log_format=given.text("log-format"),
+        log_level=level_of(given),
+        log_format=given.text("log-format") or "console",
         log_outputs=log_outputs,
         log_rotation=rotation_of(given, log_outputs),
         suspect_after=given.seconds("suspect-after"),

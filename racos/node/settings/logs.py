@@ -7,9 +7,10 @@ from typing import NamedTuple
 
 from racos.node.settings.flags import ConfigError, Given
 
-__all__ = ["STREAMS", "Rotation", "outputs_of", "rotation_of"]
+__all__ = ["STREAMS", "Rotation", "level_of", "outputs_of", "rotation_of"]
 
 STREAMS = ("stderr", "stdout")
+_OTHER_NAMES = {"": "info", "warning": "warn", "dpanic": "panic"}  # that etcd takes
 _FLAG = "--log-rotation-config-json"
 
 
@@ -21,6 +22,12 @@ class Rotation(NamedTuple):
     maxbackups: int = 0  # files; 0: all
     localtime: bool = False  # in names of old files
     compress: bool = False  # old files
+
+
+def level_of(given: Given) -> str:
+    """By its usual name, if it has one."""
+    text = given.text("log-level").lower()
+    return _OTHER_NAMES.get(text, text)
 
 
 def outputs_of(given: Given) -> tuple[str, ...]:
