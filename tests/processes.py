@@ -1,7 +1,19 @@
 """Programs that run beside a test."""
 
+import os
+import stat
 import subprocess
+import sys
 from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+_PLACES = (*Path(sys.executable).resolve().parents, *Path(__file__).resolve().parents)
+needs_another_user = pytest.mark.skipif(
+    os.geteuid() != 0 or not all(place.stat().st_mode & stat.S_IXOTH for place in _PLACES),
+    reason="only root can act for somebody else, who has to reach Python and this clone",
+)
 
 
 @contextmanager

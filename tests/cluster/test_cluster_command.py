@@ -20,7 +20,7 @@ from cluster.spec import free_ports
 from cluster.supervisor import LocalCluster
 from tests.cluster.standin import free_base_port
 from tests.mqtt.processes import wait_until
-from tests.processes import running
+from tests.processes import needs_another_user, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -204,7 +204,7 @@ def test_both_versions_of_etcd_that_we_tell_are_one() -> None:
     assert VERSION == ETCD_VERSION
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act for somebody else")
+@needs_another_user
 def test_what_root_removes_stays_the_owners() -> None:
     owner = 65534
     with tempfile.TemporaryDirectory() as name:

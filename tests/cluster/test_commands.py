@@ -20,7 +20,7 @@ from cluster.spec import STATE_FILE
 from cluster.supervisor import LocalCluster, State
 from racos import __version__
 from tests.cluster.standin import free_base_port, standin_command
-from tests.processes import running
+from tests.processes import needs_another_user, running
 
 pytestmark = pytest.mark.process
 
@@ -190,7 +190,7 @@ def test_elsewhere_one_is_told_which_clusters_run(terminal: Terminal, tmp_path: 
     assert f"{there} (n1, n2, n3)" in told.partition("; running ones: ")[2]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act for somebody else")
+@needs_another_user
 def test_what_root_starts_belongs_to_the_owner() -> None:
     owner = 65534
     with tempfile.TemporaryDirectory() as name:

@@ -263,5 +263,6 @@ async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, p
             client.stream.reading.clear()
             client.ask(pb.WatchRequest(create_request={**ALL, "start_revision": 1}))
         await settle()
-        assert server.backend.read_ahead.pieces == pieces - 1, "and one is being sent"
+        # One is being sent; more, if the clock has let other streams begin meanwhile.
+        assert pieces - streams <= server.backend.read_ahead.pieces < pieces
         assert len(await listed(server)) == COUNT
