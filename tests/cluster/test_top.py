@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
+import select
+import signal
+import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
@@ -12,6 +16,8 @@ import pytest
 
 from cluster.commands import run
 from cluster.spec import free_ports
+from tests.e2e.serving import CLEAN, PATIENCE, ROOT
+from tests.processes import running
 
 FIGURES = """\
 # HELP etcd_server_has_leader Whether or not a leader exists.
@@ -111,3 +117,23 @@ def test_a_mistyped_member_gives_no_answer(capsys, monkeypatch, endpoint):
     monkeypatch.setenv("no_proxy", "*")
     run(["top", f"--endpoints={endpoint}", "--interval=0.1", "--output=json"])
     assert [row["state"] for row in json.loads(capsys.readouterr().out)] == ["no answer"]
+
+
+@pytest.mark.process
+def test_on_a_terminal_it_goes_on_until_it_is_interrupted() -> None:
+    ours, theirs = os.openpty()
+    environ = {**CLEAN, "TERM": "xterm", "COLUMNS": "160"}
+    with member(leader=1, revision=4711, alarms=0) as endpoint, open(ours, "rb", 0) as screen:
+        words = ["-m", "cluster.cli", "top", f"--endpoints={endpoint}", "--interval=0.1"]
+        with running([sys.executable, *words], cwd=ROOT, env=environ, stdout=theirs) as process:
+            os.close(theirs)
+            shown = b""
+            while shown.count(endpoint.encode()) < 3:
+                assert select.select([screen], [], [], PATIENCE)[0]
+                shown += screen.read(1 << 16)
+            process.send_signal(signal.SIGINT)
+            with suppress(OSError):  # so a terminal ends
+                while select.select([screen], [], [], PATIENCE)[0]:
+                    shown += screen.read(1 << 16)
+            assert process.wait(PATIENCE) == 0
+    assert shown.rindex(b"\x1b[?1049l") > shown.rindex(endpoint.encode()), "the former screen"

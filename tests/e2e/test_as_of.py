@@ -40,5 +40,7 @@ def test_a_value_as_it_was_at_a_time(capfd: pytest.CaptureFixture[str]) -> None:
         capfd.readouterr()
         assert run(["get", "color", *options, between.isoformat()]) == 0
         assert capfd.readouterr().out == "green"
+        assert run(["get", "color", "--revision=2", *options, between.isoformat()]) == 1
+        assert "not both" in capfd.readouterr().err
         assert run(["get", "color", *options, "2020-01-01T00:00Z"]) == 1
         assert "the first that is known here is revision" in capfd.readouterr().err

@@ -57,3 +57,8 @@ def test_with_tls(tmp_path: Path) -> None:
     with serving(flags(tmp_path, url, "--auto-tls")):
         unchecked = ["--insecure-transport=false", "--insecure-skip-tls-verify"]
         assert etcdctl(url, "put", "a", "1", *unchecked) == "OK\n"
+    made = {path: path.read_bytes() for path in tmp_path.rglob("*.pem")}
+    with serving(flags(tmp_path, url, "--auto-tls")):
+        assert etcdctl(url, "get", "a", *unchecked) == "a\n1\n"
+    assert len(made) == 2
+    assert all(path.read_bytes() == data for path, data in made.items()), "clients may pin it"

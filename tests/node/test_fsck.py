@@ -16,11 +16,22 @@ from racos.core.messages import AppliedRecord, Buffer
 from racos.core.quorum import Quorum
 from racos.core.replica import Settings
 from racos.erasure.codec import Codec
+from racos.mvcc import encoding
 from racos.mvcc.auth.commands import RoleAdd, RoleGrant, UserAdd, UserGrant
-from racos.mvcc.command import Command, Compact, DeleteRange, LeaseGrant, Put, Result
+from racos.mvcc.command import (
+    Alarm,
+    AlarmKind,
+    AlarmSwitch,
+    Command,
+    Compact,
+    DeleteRange,
+    LeaseGrant,
+    Put,
+    Result,
+)
 from racos.node.driver import Driver
 from racos.node.integrity.fsck import Checked, NotChecked, fsck
-from racos.node.log import records
+from racos.node.log import entries, records
 from racos.node.log.checkpoint import write_applied
 from racos.node.ports import Options, World
 from racos.storage.disk import OsDisk
@@ -69,11 +80,13 @@ def make(directory: Path) -> None:
             Put(b"large/1", b"", ignore_value=True),
             DeleteRange(b"large/2"),
             LeaseGrant(7, 60),
+            Put(b"leased", lease=7),
             UserAdd("ann", b"hash"),
             RoleAdd("r"),
             RoleGrant("r", 2, b"a", b"b"),
             UserGrant("ann", "r"),
             Compact(20),
+            AlarmSwitch(Alarm(1, AlarmKind.NOSPACE), True),
         ]
         for command in commands:
             outcome: Outcome[Result] = Outcome()
@@ -372,6 +385,30 @@ def test_what_the_index_miscounts_is_named(data: Path) -> None:
     _, found = check(data)
     assert len(found) == 1
     assert "is referred to 1 times, not 2" in found[0].what
+
+
+@pytest.mark.parametrize(
+    "prefix", [encoding.LIVE, encoding.LEASES, encoding.ALARMS, encoding.MEMBERS, entries.PREFIX]
+)
+def test_an_entry_that_makes_no_sense_is_named(data: Path, prefix: bytes) -> None:
+    index = Index(data / "index", member_id=1, cluster_id=9)
+    index.put(prefix + b"?", b"\xff")
+    index.commit(1)
+    index.durable(1)
+    index.close()
+    _, found = check(data)
+    assert any(each.what.startswith(f"entry {prefix + b'?'!r} makes no sense") for each in found)
+
+
+def test_values_of_which_the_index_names_no_batch(data: Path) -> None:
+    index = Index(data / "index", member_id=1, cluster_id=9)
+    key, _ = next(iter(index.scan(entries.PREFIX, entries.END)))
+    index.delete(key)
+    index.commit(1)
+    index.durable(1)
+    index.close()
+    _, (finding,) = check(data)
+    assert f"refer to slot {entries.position_of(key)}, of which it names nothing" in finding.what
 
 
 def test_a_value_that_is_not_the_one_written_is_named(data: Path) -> None:

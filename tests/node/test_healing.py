@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import copy
 import random
+from functools import partial
 from itertools import combinations
 
 import pytest
 
 from racos.core.messages import Buffer, PayRecord
 from racos.core.recovery import Recovered
-from racos.mvcc.command import CodedValue, Compact, Put, Range
+from racos.mvcc.command import CodedValue, Compact, Put, Range, Txn
 from racos.mvcc.shelf import MemoryShelf
 from racos.node.fragments.healer import Healing
 from racos.node.fragments.values import ValueCache
@@ -383,3 +384,29 @@ def test_the_fragments_of_a_batch_are_kept_apart_before_and_after_the_index_has_
         found = [driver.catalog.fragments(position, number, 0b111) for number in range(4)]
         assert found == [*({0: value[:250]} for value in values), {}]
         cluster.run(0.2)
+
+
+def test_a_start_counts_its_batches_in_pieces_while_they_change(monkeypatch):
+    """What is counted too low may be taken for unneeded, and removed."""
+    cluster = with_one_behind(SHAPES[0])
+    cluster.run(until=lambda: caught_up(cluster) and is_clean(cluster), seconds=60)
+    cluster.run(2.0)
+    at_once = partial(monkeypatch.setattr, "racos.node.log.catalog.LOADED_AT_ONCE")
+    at_once(WRITES // 2)
+    cluster.crash(0)
+    catalog = cluster.start(0).catalog
+    cluster.run(until=lambda: catalog.live_bytes > 0)
+    at_once(0)  # it stays in the middle
+    again = [Put(b"k%d" % number, large(number)) for number in (0, 1, WRITES, WRITES + 4)]
+    cluster.do(1, Txn((), tuple(again), ()))
+    cluster.do(1, Put(b"later"))
+    cluster.do(1, Compact(cluster.driver(1).store.revision))
+    cluster.run(2.0)
+    assert len(coded(cluster, 0)) == WRITES + 1
+    assert not catalog.loaded
+    at_once(7)
+    cluster.run(1.0)
+    assert catalog.loaded
+    named = [catalog.settled(position) for position in coded(cluster, 0)]
+    assert catalog.live_bytes == sum(place.length for each in named for place in each.spans())
+    assert_readable(cluster, range(WRITES + 3))
