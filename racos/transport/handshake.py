@@ -12,7 +12,7 @@ __all__ = [
     "PROTOCOL_VERSION",
     "Address",
     "Joining",
-    "Mutual",
+    "MutualRefusal",
     "OtherCode",
     "OtherFounding",
     "Refused",
@@ -84,11 +84,11 @@ class Stranger(Refused):
         self.urls = urls  # where it says that it is reached
 
 
-class Mutual(Refused):
+class MutualRefusal(Refused):
     """Each end lets the other in, and refuses its welcome."""
 
 
-class OtherFounding(Mutual):
+class OtherFounding(MutualRefusal):
     """The other end is of another cluster with the same ids."""
 
     def __init__(self) -> None:
@@ -98,7 +98,7 @@ class OtherFounding(Mutual):
         )
 
 
-class OtherCode(Mutual):
+class OtherCode(MutualRefusal):
     """The other end would code large values so that this one cannot read them."""
 
 

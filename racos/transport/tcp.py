@@ -32,7 +32,7 @@ from racos.transport.frame import FRAME_BYTES_MAX, HEAD_BYTES, Buffer, FrameErro
 from racos.transport.handshake import (
     Address,
     Joining,
-    Mutual,
+    MutualRefusal,
     Refused,
     Removed,
     Self,
@@ -399,7 +399,7 @@ class Mesh:
         self._tell_refused(f"{subject} peer {error}")
         if isinstance(error, Removed):
             self._on_removed()
-        elif isinstance(error, Mutual):
+        elif isinstance(error, MutualRefusal):
             # Each takes the other's call for a sign of life, and would call back at once for ever.
             await asyncio.sleep(_BACKOFF_SECONDS_MAX)
 
