@@ -25,8 +25,10 @@ def lose_value(cluster: LocalCluster) -> None:
     """Both halves of it, wherever they lie, when no member has them in memory any more."""
     with channel(cluster.endpoint("n1")) as opened:
         Client(opened).put(key=b"lost", value=VALUE)
-    for name in cluster.names:
-        cluster.kill(name)
+    for name in cluster.names:  # who applies it only after the start may have it in memory again
+        with channel(cluster.endpoint(name)) as opened:
+            assert Client(opened).range(key=b"lost", count_only=True).count
+    cluster.stop_all()
     cluster.start_all()
     cluster.wait_ready()
     for name in cluster.names:
