@@ -253,7 +253,8 @@ async def test_a_piece_of_history_takes_one_round_trip():
     ("streams", "revisions", "pieces"),
     [(1, 1000, BYTES_MAX // MIB), (1, 1, PIECES_MAX // 2), (4, 1, PIECES_MAX)],
 )
-async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, pieces):
+async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, pieces, monkeypatch):
+    monkeypatch.setattr("etcdshim.api.admission.SHARE_SECONDS", 60.0)  # no clock orders the streams
     server = filled(BYTES_MAX, watch_catch_up_revisions=revisions)
     async with AsyncExitStack() as stack:
         for _ in range(streams):
@@ -263,6 +264,5 @@ async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, p
             client.stream.reading.clear()
             client.ask(pb.WatchRequest(create_request={**ALL, "start_revision": 1}))
         await settle()
-        # One is being sent; more, if the clock has let other streams begin meanwhile.
-        assert pieces - streams <= server.backend.read_ahead.pieces < pieces
+        assert server.backend.read_ahead.pieces == pieces - 1, "and one is being sent"
         assert len(await listed(server)) == COUNT
