@@ -42,7 +42,7 @@ from racos.storage.removed import Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
 from racos.storage.segment import Damaged, Place, read_header, segment_name
 from racos.storage.staging import index_path
-from racos.storage.vow import read_vow
+from racos.storage.vow import Written, read_vow
 
 __all__ = ["BadIndex", "Progress", "Survivor"]
 
@@ -129,20 +129,20 @@ class Survivor:
     @property
     def has_memory(self) -> bool:
         """Whether the log has everything that the member ever promised."""
-        try:
-            written = read_vow(self._disk)
-        except Damaged:
-            return False
-        return not self.is_aside and (written is None or written.kept)
+        return not self.is_aside and self._vow().kept
 
     @property
     def number(self) -> int:
         """That of the directory (racos.storage.vow); 0 if it has none, or has not taken part."""
+        vow = self._vow()
+        return vow.nonce if vow.kept else 0
+
+    def _vow(self) -> Written:
+        """A log without the file has its memory, one with a damaged file has not."""
         try:
-            written = read_vow(self._disk)
+            return read_vow(self._disk) or Written(0, fresh=False, kept=True, upto=-1)
         except Damaged:
-            return 0
-        return written.nonce if written is not None and written.kept else 0
+            return Written(0, fresh=False, kept=False, upto=-1)
 
     @property
     def written_at(self) -> float:

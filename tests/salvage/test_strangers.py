@@ -7,7 +7,7 @@ import pytest
 from racos.salvage.salvage import NotSalvaged, salvage
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME
-from racos.storage.vow import Written, write_vow
+from racos.storage.vow import VOW_NAME, Written, write_vow
 from tests.salvage.test_damage import members
 
 __all__ = ["members"]
@@ -49,3 +49,12 @@ def test_those_of_one_are_not(members, tmp_path, first, second, kept):
     note(members, 0, first)
     note(members, 1, second, kept=kept)
     assert salvage(members[:2], tmp_path / "out.db").keys == 8
+
+
+def test_a_damaged_vow_makes_no_stranger_and_counts_for_no_majority(members, tmp_path):
+    note(members, 0, (1, 2, 3))
+    note(members, 1, (0, 2, 0))
+    path = members[1] / "log" / VOW_NAME
+    path.write_bytes(path.read_bytes()[:-1] + b"?")
+    found = salvage(members[:2], tmp_path / "out.db")
+    assert (found.keys, found.is_complete) == (8, False)
