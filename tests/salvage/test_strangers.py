@@ -1,9 +1,11 @@
 """Directories of two clusters that had the same flags, and of one whose members were rebuilt."""
 
 import json
+import shutil
 
 import pytest
 
+from racos.node.disk.datadir import ASIDE
 from racos.salvage.salvage import NotSalvaged, salvage
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME
@@ -58,3 +60,10 @@ def test_a_damaged_vow_makes_no_stranger_and_counts_for_no_majority(members, tmp
     path.write_bytes(path.read_bytes()[:-1] + b"?")
     found = salvage(members[:2], tmp_path / "out.db")
     assert (found.keys, found.is_complete) == (8, False)
+
+
+def test_a_member_is_no_stranger_to_what_it_has_put_aside(members, tmp_path):
+    note(members, 1, (0, 2, 0))
+    shutil.copytree(members[1] / "log", members[1] / f"{ASIDE}1" / "log")
+    note(members, 1, (0, 5, 0))
+    assert salvage(members[:2], tmp_path / "out.db").keys == 8
