@@ -46,15 +46,12 @@ up: $(VENV)/.racos-etcd
 down: $(VENV)/.racos-etcd
 	$(BIN)/racos cluster down --data-dir $(DATA)
 
-# All of them: on every core, and then, two files at a time, those that start servers: more at once
-# would be too slow for what they say about time.
 test: export PATH := $(PATH):$(abspath $(PROGRAMS))/bin:$(abspath $(PROGRAMS))/sbin
 test: $(VENV)/.racos-dev
 ifdef TESTS
 	$(BIN)/python -m pytest $(TESTS)
 else
-	$(BIN)/python -m pytest -m "not process" -n $$(nproc) --dist worksteal; \
-		others=$$?; $(BIN)/python -m pytest -m process -n 2 --dist loadfile && exit $$others
+	$(BIN)/python -m tests.suite
 endif
 
 programs: | $(BIN)/pip

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import inspect
 import os
 import signal
 import socket
@@ -17,6 +18,9 @@ from tests.timing import machine
 FIXED_PORTS_START = 23790  # the members in tests/data expect each other from there on
 # They are about starting and finding processes, or about what these cost.
 NEVER_FORKED = ("tests/cluster/", "tests/bench/", "tests/docs/")
+# Their time is simulated, but for a module that has imported one of these.
+SIMULATED = tuple(f"tests/{name}/" for name in ("core", "mvcc", "node", "queue", "sim"))
+CLOCKS = {"asyncio", "given", "settings", "threading", "time"}
 
 worker = os.environ.get("PYTEST_XDIST_WORKER", "")
 if worker and PORTS_VARIABLE not in os.environ:
@@ -37,6 +41,16 @@ def pytest_sessionstart(session):
     connection = getattr(getattr(session.config, "failures_db", None), "sock", None)
     if worker and connection is not None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+
+def pytest_itemcollected(item):
+    if (
+        item.nodeid.startswith(SIMULATED)
+        and CLOCKS.isdisjoint(vars(item.module))
+        and not inspect.iscoroutinefunction(item.obj)
+        and item.get_closest_marker("process") is None
+    ):
+        item.add_marker(pytest.mark.timeless)
 
 
 def pytest_collection_finish():
