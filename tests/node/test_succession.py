@@ -1,0 +1,92 @@
+"""The moments between the decision to change the number of voters and the new generation."""
+
+from __future__ import annotations
+
+import pytest
+
+from racos.mvcc.command import LeaseGrant, Put
+from racos.mvcc.members.commands import MemberLeave
+from tests.node.cluster import Outcome
+from tests.node.growing import Growing
+from tests.node.test_growing import agreed
+from tests.robustness.campaign import amount
+
+LEASE, UNKNOWN_LEASE, TTL = 7, 8, 60
+STEPS_MAX = 1000
+CHANGES = [(1, 3), (3, 1), (1, 2), (2, 1), (2, 3), (3, 5), (5, 3)]
+
+
+class Change:
+    """Just decided. Before each step the first member, which stays, is given calls of each kind."""
+
+    def __init__(self, before: int, after: int, seed: int = 0) -> None:
+        cluster = self.cluster = Growing(before, seed)
+        self.puts: list[tuple[Put, Outcome]] = []
+        self.reads: list[Outcome] = []
+        self.keep_alives: dict[int, list[Outcome]] = {LEASE: [], UNKNOWN_LEASE: []}
+        cluster.do(1, LeaseGrant(LEASE, TTL))
+        cluster.found(1)
+        for _ in range(before, after):
+            cluster.add(1)
+        for id_ in range(before, after, -1):
+            cluster.submit(1, MemberLeave(id_))
+        self.is_over = agreed(cluster, *range(1, after + 1))
+        while not any(member.driver.succession.end for member in cluster.alive()):
+            self.step()
+
+    def step(self) -> None:
+        cluster, number = self.cluster, len(self.puts)
+        assert number < STEPS_MAX, cluster.describe()
+        put = Put(b"k%d" % number, b"%d" % number * (1 if number % 3 else 100))
+        self.puts.append((put, cluster.submit(1, put)))
+        self.reads.append(cluster.read(1))
+        for lease, outcomes in self.keep_alives.items():
+            outcomes.append(Outcome())
+            cluster.driver(1).leases.keep_alive(lease, outcomes[-1])
+        cluster.step()
+        cluster.now += 0.005
+
+    def finish(self) -> None:
+        cluster = self.cluster
+        while not self.is_over():
+            self.step()
+        cluster.run(0.1)
+        last = cluster.alive()[-1].id
+        cluster.do(last, Put(b"after", b""))
+        for put, outcome in self.puts:
+            if outcome.done() and outcome.error is None:
+                assert cluster.value(last, put.key) == put.value
+        assert cluster.run(
+            5.0, lambda: len({each.driver.store.state_digest() for each in cluster.alive()}) == 1
+        ), cluster.describe()
+
+
+@pytest.mark.parametrize(("before", "after"), CHANGES)
+def test_calls_that_wait_are_answered_by_the_next_generation(before, after):
+    change = Change(before, after)
+    change.finish()
+    revisions = [outcome.get().revision for _, outcome in change.puts]
+    assert sorted(revisions) == list(range(2, 2 + len(revisions)))  # each was applied once
+    assert all(read.done() and read.error is None for read in change.reads)
+    assert {outcome.get() for outcome in change.keep_alives[LEASE]} == {TTL}
+    assert {outcome.get() for outcome in change.keep_alives[UNKNOWN_LEASE]} == {0}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cut", amount(["all"], ["all", "first", "last"]))
+@pytest.mark.parametrize(("before", "after"), amount(CHANGES[:5], CHANGES))
+def test_the_power_fails_at_each_step(before, after, cut):
+    """At some of them the log has the decision, and the index has not."""
+    for steps in range(STEPS_MAX):
+        change = Change(before, after, seed=steps)
+        for _ in range(steps):
+            change.step()
+        was_over, ids = change.is_over(), [member.id for member in change.cluster.alive()]
+        victims = {"all": ids, "first": ids[:1], "last": ids[-1:]}[cut]
+        for id_ in victims:
+            change.cluster.crash(id_)
+        for id_ in victims:
+            change.cluster.start(id_)
+        change.finish()
+        if was_over:
+            break
