@@ -47,6 +47,7 @@ def in_idle_time(command: Sequence[str], output: IO[str]) -> Iterator[subprocess
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)  # Ctrl-C does not reach its session
+            process.wait()  # after Ctrl-C, `Popen` would for a moment only
 
 
 def run(command: Sequence[str]) -> int:
