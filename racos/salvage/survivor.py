@@ -40,7 +40,7 @@ from racos.storage.record import (
 )
 from racos.storage.removed import Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
-from racos.storage.segment import Damaged, Place, read_header, segment_name
+from racos.storage.segment import Damaged, Place, listed_segments, read_header, segment_name
 from racos.storage.staging import index_path
 from racos.storage.vow import Written, read_vow
 
@@ -235,13 +235,7 @@ class Survivor:
     def _numbers(self) -> list[int]:
         """Of the segments, ascending."""
         removed = self._removed()
-        found = []
-        for name in self._disk.list():
-            stem = name.removesuffix(".log")
-            with suppress(ValueError):
-                if stem != name and int(stem, 16) not in removed:
-                    found.append(int(stem, 16))
-        return sorted(found)
+        return [number for number in listed_segments(self._disk) if number not in removed]
 
     def _header(self, number: int) -> SegmentHeader | None:
         path = self._disk.path(segment_name(number))

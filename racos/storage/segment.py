@@ -25,9 +25,12 @@ __all__ = [
     "create_segment",
     "first_header",
     "is_segment",
+    "listed_segments",
+    "missing_segments",
     "read_header",
     "segment_name",
     "segment_numbers",
+    "stray_files",
 ]
 
 _SUFFIX = ".log"
@@ -60,21 +63,39 @@ def is_segment(name: str) -> bool:
     return _NAME.fullmatch(name) is not None
 
 
+def listed_segments(disk: Disk) -> list[int]:
+    """Numbers of all that have a file, ascending."""
+    return sorted(int(name.removesuffix(_SUFFIX), 16) for name in disk.list() if is_segment(name))
+
+
+def stray_files(disk: Disk) -> list[str]:
+    """Names that end as those of segments do, and are none. Such a file may be one, renamed."""
+    return sorted(name for name in disk.list() if name.endswith(_SUFFIX) and not is_segment(name))
+
+
+def missing_segments(listed: list[int], removed: Removed) -> Iterator[range]:
+    """Numbers below the highest that have no file and were not removed, in runs."""
+    expected = 1
+    for first, last in removed.added(listed).ranges:
+        if first > expected:
+            yield range(expected, first)
+        expected = last + 1
+
+
 def segment_numbers(disk: Disk, removed: Removed) -> tuple[list[int], list[int]]:
     """Numbers of the segments on disk, ascending, and of those that a crash kept from going.
 
-    LogError if one between them is missing that was not removed.
+    LogError if one between them is missing that was not removed, or for a stray file.
     """
-    stems = [name.removesuffix(_SUFFIX) for name in disk.list() if name.endswith(_SUFFIX)]
-    try:
-        found = sorted(int(stem, 16) for stem in stems)
-    except ValueError:
-        raise LogError(f"{disk.path('')}: a file with an unknown name ending in .log") from None
+    if strays := stray_files(disk):
+        raise LogError(
+            f"{disk.path('')}: a file with an unknown name ending in .log, {strays[0]!r}: "
+            "move it elsewhere"
+        )
+    found = listed_segments(disk)
+    if missing := next(missing_segments(found, removed), None):
+        raise Damaged(f"{disk.path(segment_name(missing.start))}: log segment is missing")
     numbers = [number for number in found if number not in removed]
-    kept = set(numbers)
-    for expected in range(1, max(numbers[-1] if numbers else 0, removed.last) + 1):
-        if expected not in kept and expected not in removed:
-            raise Damaged(f"{disk.path(segment_name(expected))}: log segment is missing")
     return numbers, [number for number in found if number in removed]
 
 
@@ -86,10 +107,9 @@ def read_header(disk: Disk, name: str) -> SegmentHeader:
 
 def first_header(disk: Disk) -> SegmentHeader | None:
     """That of the oldest segment whose header can be read."""
-    for name in sorted(disk.list()):
-        if name.endswith(_SUFFIX):
-            with suppress(BadHeader):
-                return read_header(disk, name)
+    for number in listed_segments(disk):
+        with suppress(BadHeader):
+            return read_header(disk, segment_name(number))
     return None
 
 

@@ -12,7 +12,7 @@ from contextlib import closing
 from typing import NamedTuple
 
 from racos.storage.copy_mark import COPY_MARK_NAME, is_marked_copy
-from racos.storage.disk import Disk
+from racos.storage.disk import Disk, is_shortage
 from racos.storage.identity import Identity
 from racos.storage.mark import MARK_NAME, read_mark
 from racos.storage.record import (
@@ -21,12 +21,20 @@ from racos.storage.record import (
 )
 from racos.storage.removed import REMOVED_NAME, Removed, Unreadable, read_removed
 from racos.storage.scan import Scan, Stored
-from racos.storage.segment import Damaged, read_header, segment_name
+from racos.storage.segment import (
+    Damaged,
+    listed_segments,
+    missing_segments,
+    read_header,
+    segment_name,
+    stray_files,
+)
 from racos.storage.vow import VOW_NAME, read_vow
 
 __all__ = ["Finding", "Survey"]
 
 _STOPS = "a start has to read it and stops here, or rebuilds this member from the others"
+_UNREAD = "nothing in this segment can be read, and a start stops here"
 _VALUES = "it only keeps values: fragments in it come again from the other members"
 
 
@@ -115,26 +123,20 @@ class Survey:
         return removed
 
     def _numbers(self, removed: Removed | None) -> list[int]:
-        found = []
-        for name in sorted(self._disk.list()):
-            stem = name.removesuffix(".log")
-            if stem == name:
-                continue
-            try:
-                found.append(int(stem, 16))
-            except ValueError:
-                path = self._disk.path(name)
-                self._tell(Finding(path, None, "is not a log segment", "a start stops here"))
+        for name in stray_files(self._disk):
+            what = f"{name!r} is not a log segment"
+            self._tell(Finding(self._disk.path(""), None, what, "a start stops here"))
+        found = listed_segments(self._disk)
         if removed is None:
             return found
         for number in [number for number in found if number in removed]:
             means = "a crash left it, the next start removes it"
             self._note(number, None, "was removed already", means)
-        numbers = [number for number in found if number not in removed]
-        for number in range(1, max([*numbers, removed.last])):
-            if number not in removed and number not in numbers:
-                self._damage(number, None, "log segment is missing", "a start stops here")
-        return numbers
+        for missing in missing_segments(found, removed):
+            more = missing.stop - missing.start - 1
+            what = "log segment is missing" + (f", as are the next {more}" if more else "")
+            self._damage(missing.start, None, what, "a start stops here")
+        return [number for number in found if number not in removed]
 
     def _mark(self) -> int:
         sequence = read_mark(self._disk)
@@ -149,8 +151,12 @@ class Survey:
         try:
             header = read_header(self._disk, segment_name(number))
         except BadHeader as error:
-            means = "nothing in this segment can be read, and a start stops here"
-            self._damage(number, 0, str(error), means)
+            self._damage(number, 0, str(error), _UNREAD)
+            return None
+        except OSError as error:
+            if isinstance(error, PermissionError) or is_shortage(error):
+                raise  # that says nothing about the log
+            self._damage(number, 0, f"cannot be read: {error.strerror or error}", _UNREAD)
             return None
         owner = self._owner
         if owner is not None and header.cluster_id != owner.cluster_id:

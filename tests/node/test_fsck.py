@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 import shutil
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -34,13 +35,15 @@ from racos.node.integrity.fsck import Checked, NotChecked, fsck
 from racos.node.log import entries, records
 from racos.node.log.checkpoint import write_applied
 from racos.node.ports import Options, World
-from racos.storage.disk import OsDisk
+from racos.storage.disk import OsDisk, OsFile
 from racos.storage.identity import DirectoryLock, check_or_create
 from racos.storage.index import Index
 from racos.storage.log import GroupCommit, Log
+from racos.storage.segment import segment_name
 from racos.storage.survey import Finding
 from racos.storage.vow import VOW_NAME, Written, write_vow
 from tests.node.cluster import Outcome
+from tests.storage.test_damage import STRAYS
 from tests.storage.test_log import commit
 
 KEYS = 40
@@ -293,6 +296,44 @@ def test_harm(data: Path, harm: Callable[[Path], None], where: str, what: str) -
     ]
 
 
+@pytest.mark.parametrize("name", STRAYS)
+def test_a_stray_file_is_named_and_nothing_else(data: Path, name: str) -> None:
+    (data / "log" / name).write_text("no segment")
+    _, (finding,) = check(data)
+    assert f"{name!r} is not a log segment" in str(finding)
+
+
+def test_missing_segments_in_a_row_are_one_finding(data: Path) -> None:
+    count, far = len(segments(data)), 1 << 20
+    change_log(data, lambda log: log.remove([2]))
+    segments(data)[0].unlink()
+    (data / "log" / segment_name(far)).touch()
+    _, found = check(data)
+    missing = [(Path(each.path).name, each.what) for each in found if "missing" in each.what]
+    assert missing == [
+        (segment_name(1), "log segment is missing"),
+        (segment_name(count + 1), f"log segment is missing, as are the next {far - count - 2}"),
+    ]
+
+
+@pytest.mark.parametrize("bad", [0, 512], ids=["header", "record"])
+def test_what_follows_a_sector_that_cannot_be_read_is_checked(data: Path, monkeypatch, bad) -> None:
+    first, second = segments(data)[:2]
+    flip(second, 600)
+    read = OsFile.read
+
+    def failing(file, offset, length):
+        is_first = os.path.samestat(os.fstat(file._fd), first.stat())
+        if is_first and offset <= bad < offset + length:
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return read(file, offset, length)
+
+    monkeypatch.setattr(OsFile, "read", failing)
+    _, found = check(data)
+    assert (found[0].path, found[0].what) == (str(first), "cannot be read: Input/output error")
+    assert str(second) in [finding.path for finding in found]
+
+
 def test_an_unfinished_write_is_no_damage(data: Path) -> None:
     segment = segments(data)[-1]
     content = segment.read_bytes()
@@ -375,13 +416,18 @@ def test_an_index_of_another_member_is_named(data: Path) -> None:
     assert [finding.what for finding in found] == ["index of another member, cluster or version"]
 
 
+@contextmanager
+def changed_index(data: Path):
+    with closing(Index(data / "index", member_id=1, cluster_id=9)) as index:
+        yield index
+        index.commit(1)
+        index.durable(1)
+
+
 def test_what_the_index_miscounts_is_named(data: Path) -> None:
-    index = Index(data / "index", member_id=1, cluster_id=9)
-    key, value = next(iter(index.scan(b"f", b"g")))
-    index.put(key, bytes([value[0] + 1]) + value[1:])
-    index.commit(1)
-    index.durable(1)
-    index.close()
+    with changed_index(data) as index:
+        key, value = next(iter(index.scan(b"f", b"g")))
+        index.put(key, bytes([value[0] + 1]) + value[1:])
     _, found = check(data)
     assert len(found) == 1
     assert "is referred to 1 times, not 2" in found[0].what
@@ -391,33 +437,24 @@ def test_what_the_index_miscounts_is_named(data: Path) -> None:
     "prefix", [encoding.LIVE, encoding.LEASES, encoding.ALARMS, encoding.MEMBERS, entries.PREFIX]
 )
 def test_an_entry_that_makes_no_sense_is_named(data: Path, prefix: bytes) -> None:
-    index = Index(data / "index", member_id=1, cluster_id=9)
-    index.put(prefix + b"?", b"\xff")
-    index.commit(1)
-    index.durable(1)
-    index.close()
+    with changed_index(data) as index:
+        index.put(prefix + b"?", b"\xff")
     _, found = check(data)
     assert any(each.what.startswith(f"entry {prefix + b'?'!r} makes no sense") for each in found)
 
 
 def test_values_of_which_the_index_names_no_batch(data: Path) -> None:
-    index = Index(data / "index", member_id=1, cluster_id=9)
-    key, _ = next(iter(index.scan(entries.PREFIX, entries.END)))
-    index.delete(key)
-    index.commit(1)
-    index.durable(1)
-    index.close()
+    with changed_index(data) as index:
+        key, _ = next(iter(index.scan(entries.PREFIX, entries.END)))
+        index.delete(key)
     _, (finding,) = check(data)
     assert f"refer to slot {entries.position_of(key)}, of which it names nothing" in finding.what
 
 
 def test_a_value_that_is_not_the_one_written_is_named(data: Path) -> None:
-    index = Index(data / "index", member_id=1, cluster_id=9)
-    key, value = next(iter(index.scan(b"k", b"l")))
-    index.put(key, value[:-1] + bytes([value[-1] ^ 1]))
-    index.commit(1)
-    index.durable(1)
-    index.close()
+    with changed_index(data) as index:
+        key, value = next(iter(index.scan(b"k", b"l")))
+        index.put(key, value[:-1] + bytes([value[-1] ^ 1]))
     _, found = check(data)
     assert "the state does not add up to what was written" in [finding.what for finding in found]
 

@@ -34,6 +34,7 @@ from racos.storage.vow import Written, write_vow
 from tests.node.cluster import Cluster
 from tests.node.test_accounts import SETUP, by
 from tests.salvage.test_schedules import CLUSTER, keep
+from tests.storage.test_damage import STRAYS
 from tests.storage.test_log import commit
 
 KEYS = [b"k%d" % number for number in range(8)]
@@ -103,6 +104,14 @@ def test_the_index_beside_the_backup_is_as_private_as_that(tmp_path):
     (tmp_path / "index").mkdir()
     thaw(tmp_path / "index", tmp_path / "copy")
     assert (tmp_path / "copy").stat().st_mode & 0o777 == 0o700
+
+
+@pytest.mark.parametrize("name", STRAYS)
+def test_a_stray_file_costs_nothing(members, name):
+    before = run(members[0], members[1])[0].sources[0].damage
+    (members[0] / "log" / name).write_text("no segment")
+    found, keys = run(members[0], members[1])
+    assert (found.is_whole, keys, found.sources[0].damage) == (True, set(KEYS), before)
 
 
 def test_a_batch_that_cannot_be_read(members: list[Path]) -> None:

@@ -164,6 +164,20 @@ def test_missing_renamed_and_unreadable_segments() -> None:
     refused("unknown name")
 
 
+STRAYS = ["racos.log", "db.log", "20270105.log", "0.log", "1.log", f"._{FIRST}", "a\nb.log"]
+
+
+@pytest.mark.parametrize("name", STRAYS)
+def test_a_stray_file_is_named_and_is_no_damage(name: str) -> None:
+    """For damage a member would put its sound log aside."""
+    disk, _ = three_batches(with_mark=True)
+    disk.create(name).close()
+    with pytest.raises(LogError) as refusal:
+        open_log(disk)
+    assert type(refusal.value) is LogError
+    assert repr(name) in str(refusal.value)
+
+
 def test_a_value_that_looks_like_a_record_cannot_feign_damage() -> None:
     # A client stores bytes copied from a log of ours (another salt) in a record that is then torn.
     other, _ = three_batches(with_mark=False)
