@@ -29,7 +29,7 @@ from racos.node.log.entries import Entry
 from racos.node.log.retention import read_start
 from racos.salvage.holes import Holes
 from racos.storage.copy_mark import is_marked_copy
-from racos.storage.disk import Disk, File, ReadOnlyDisk
+from racos.storage.disk import Disk, File, ReadOnlyDisk, is_bad_file
 from racos.storage.frozen import DamagedIndex, FrozenIndex
 from racos.storage.identity import Identity
 from racos.storage.mark import read_mark
@@ -142,7 +142,17 @@ class Survivor:
         try:
             return read_vow(self._disk) or Written(0, fresh=False, kept=True, upto=-1)
         except Damaged:
-            return Written(0, fresh=False, kept=False, upto=-1)
+            pass
+        except OSError as error:
+            self._do_without(error)
+        return Written(0, fresh=False, kept=False, upto=-1)
+
+    def _do_without(self, error: OSError) -> None:
+        """A small file that the disk does not give counts as a damaged one."""
+        if not is_bad_file(error):
+            raise error
+        if (text := f"{error.filename}: {error.strerror}") not in self.damage:
+            self.damage.append(text)
 
     @property
     def written_at(self) -> float:
@@ -174,7 +184,7 @@ class Survivor:
         headers = [self._header(number) for number in numbers]
         known = [header for header in headers if header is not None]
         self.has_lost_records = len(known) < len(headers)
-        holes = Holes(max(read_mark(self._disk), self._rests_on), position)
+        holes = Holes(max(self._mark(), self._rests_on), position)
         if not known or known[0].number != self._start:
             (holes.note_removed if self._start in removed else holes.add)(1)
         for header, following in zip_longest(known, known[1:]):
@@ -230,7 +240,17 @@ class Survivor:
         try:
             return read_removed(self._disk)
         except Unreadable:
-            return Removed()
+            pass
+        except OSError as error:
+            self._do_without(error)
+        return Removed()
+
+    def _mark(self) -> int:
+        try:
+            return read_mark(self._disk)
+        except OSError as error:
+            self._do_without(error)
+        return 0
 
     def _numbers(self) -> list[int]:
         """Of the segments, ascending."""
@@ -242,7 +262,7 @@ class Survivor:
         try:
             header = read_header(self._disk, segment_name(number))
         except (BadHeader, OSError) as error:
-            self.damage.append(f"{path}: {error}")
+            self.damage.append(f"{path}: {getattr(error, 'strerror', error)}")
             return None
         if header.cluster_id != self.identity.cluster_id or header.number != number:
             self.damage.append(f"{path}: is not of this log")

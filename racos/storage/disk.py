@@ -97,6 +97,11 @@ def is_shortage(error: Exception) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
+def is_bad_file(error: OSError) -> bool:
+    """Whether a read has failed for a reason that lies in the file, as a sector that is gone."""
+    return not (isinstance(error, PermissionError) or is_shortage(error))
+
+
 class OsDisk:
     """A real directory, made (mode 0700) if it is missing."""
 
@@ -115,12 +120,13 @@ class OsDisk:
         return os.listdir(self._directory)
 
     def create(self, name: str) -> OsFile:
-        return OsFile(
-            os.open(self.path(name), _OPEN_FLAGS | os.O_CREAT | os.O_EXCL, 0o600), self._direct
-        )
+        path = self.path(name)
+        fd = os.open(path, _OPEN_FLAGS | os.O_CREAT | os.O_EXCL, 0o600)
+        return OsFile(fd, self._direct, path)
 
     def open(self, name: str) -> OsFile:
-        return OsFile(os.open(self.path(name), _OPEN_FLAGS), self._direct)
+        path = self.path(name)
+        return OsFile(os.open(path, _OPEN_FLAGS), self._direct, path)
 
     def rename(self, old: str, new: str) -> None:
         os.rename(self.path(old), self.path(new))
@@ -160,7 +166,8 @@ class ReadOnlyDisk(OsDisk):
         raise OSError(errno.EROFS, "opened for reading only", self.path(name))
 
     def open(self, name: str) -> OsFile:
-        return OsFile(os.open(self.path(name), os.O_RDONLY | os.O_CLOEXEC))
+        path = self.path(name)
+        return OsFile(os.open(path, os.O_RDONLY | os.O_CLOEXEC), path=path)
 
     def rename(self, old: str, new: str) -> None:
         raise OSError(errno.EROFS, "opened for reading only", self.path(old), None, self.path(new))
@@ -176,24 +183,31 @@ class OsFile:
     cache, unless their buffers `are_short`.
     """
 
-    __slots__ = ("_direct", "_fd", "_last_block")
+    __slots__ = ("_direct", "_fd", "_last_block", "_path")
 
-    def __init__(self, fd: int, direct: DirectWriter | None = None) -> None:
+    def __init__(
+        self, fd: int, direct: DirectWriter | None = None, path: str | None = None
+    ) -> None:
         self._fd = fd
+        self._path = path  # for errors, in which the kernel names none
         self._direct = direct
         # Place and bytes of the block with which the last write ended, if that went past the cache.
         # The next one is likely to begin in it, and would have to read it from the disk first.
         self._last_block = _NO_BLOCK
 
     def read(self, offset: int, length: int) -> bytes:
-        data = os.pread(self._fd, length, offset)
-        if len(data) == length or not data:
-            return data
-        parts = [data]  # short reads are rare: the end of the file, or a signal
-        while data and sum(map(len, parts)) < length:
-            done = sum(map(len, parts))
-            data = os.pread(self._fd, length - done, offset + done)
-            parts.append(data)
+        try:
+            data = os.pread(self._fd, length, offset)
+            if len(data) == length or not data:
+                return data
+            parts = [data]  # short reads are rare: the end of the file, or a signal
+            while data and sum(map(len, parts)) < length:
+                done = sum(map(len, parts))
+                data = os.pread(self._fd, length - done, offset + done)
+                parts.append(data)
+        except OSError as error:
+            error.filename = self._path
+            raise
         return b"".join(parts)
 
     def read_now(self, offset: int, length: int) -> Buffer | None:

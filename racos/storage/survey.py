@@ -12,7 +12,7 @@ from contextlib import closing
 from typing import NamedTuple
 
 from racos.storage.copy_mark import COPY_MARK_NAME, is_marked_copy
-from racos.storage.disk import Disk, is_shortage
+from racos.storage.disk import Disk, is_bad_file
 from racos.storage.identity import Identity
 from racos.storage.mark import MARK_NAME, read_mark
 from racos.storage.record import (
@@ -107,6 +107,9 @@ class Survey:
             means = "a start cannot tell what was promised: it puts the log aside"
             self._tell(Finding(path, None, "the vow is damaged", means))
             return
+        except OSError as error:
+            self._unreadable(VOW_NAME, error)
+            return
         if written is not None and not written.kept:
             means = "it is silent until it has taken everything from the others"
             self._tell(Finding(path, None, "this member has no memory", means, is_damage=False))
@@ -117,6 +120,10 @@ class Survey:
         except Unreadable as error:
             means = "a start cannot tell removed segments from lost ones and stops here"
             self._tell(Finding(self._disk.path(REMOVED_NAME), None, str(error), means))
+            self.is_whole = False
+            return None
+        except OSError as error:
+            self._unreadable(REMOVED_NAME, error)
             self.is_whole = False
             return None
         self.is_whole = not removed.ranges
@@ -139,7 +146,11 @@ class Survey:
         return [number for number in found if number not in removed]
 
     def _mark(self) -> int:
-        sequence = read_mark(self._disk)
+        try:
+            sequence = read_mark(self._disk)
+        except OSError as error:
+            self._unreadable(MARK_NAME, error)
+            return 0
         if not sequence and MARK_NAME in self._disk.list():
             path = self._disk.path(MARK_NAME)
             means = "it is only a proof of how far the log was synced, and is written again"
@@ -154,9 +165,7 @@ class Survey:
             self._damage(number, 0, str(error), _UNREAD)
             return None
         except OSError as error:
-            if isinstance(error, PermissionError) or is_shortage(error):
-                raise  # that says nothing about the log
-            self._damage(number, 0, f"cannot be read: {error.strerror or error}", _UNREAD)
+            self._unreadable(segment_name(number), error, _UNREAD)
             return None
         owner = self._owner
         if owner is not None and header.cluster_id != owner.cluster_id:
@@ -180,8 +189,8 @@ class Survey:
                 while self._record(scan, header.number, is_last=is_last):
                     pass
             except OSError as error:  # a sector that is gone
-                what = f"cannot be read: {error.strerror or error}"
-                self._damage(header.number, scan.offset, what, self._meaning(header.number))
+                means = self._meaning(header.number)
+                self._unreadable(segment_name(header.number), error, means, scan.offset)
                 return
             if not is_last and scan.ended and not scan.is_clean():
                 what = "bytes behind the last record are not zero"
@@ -237,6 +246,18 @@ class Survey:
     def _tail(self, number: int, offset: int) -> None:
         what = "an unfinished write, as a crash leaves it"
         self._note(number, offset, what, "nothing of it was promised, the next start cuts it")
+
+    def _unreadable(
+        self,
+        name: str,
+        error: OSError,
+        means: str = "a start stops here",
+        offset: int | None = None,
+    ) -> None:
+        if not is_bad_file(error):
+            raise error
+        what = f"cannot be read: {error.strerror or error}"
+        self._tell(Finding(error.filename or self._disk.path(name), offset, what, means))
 
     def _damage(self, number: int, offset: int | None, what: str, means: str) -> None:
         self._tell(Finding(self._disk.path(segment_name(number)), offset, what, means))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import random
+import re
 import shutil
 from collections.abc import Callable, Sequence
 from contextlib import closing, contextmanager
@@ -35,14 +36,15 @@ from racos.node.integrity.fsck import Checked, NotChecked, fsck
 from racos.node.log import entries, records
 from racos.node.log.checkpoint import write_applied
 from racos.node.ports import Options, World
-from racos.storage.disk import OsDisk, OsFile
+from racos.storage.disk import OsDisk
 from racos.storage.identity import DirectoryLock, check_or_create
 from racos.storage.index import Index
 from racos.storage.log import GroupCommit, Log
 from racos.storage.segment import segment_name
 from racos.storage.survey import Finding
-from racos.storage.vow import VOW_NAME, Written, write_vow
+from racos.storage.vow import VOW_NAME, Written, read_vow, write_vow
 from tests.node.cluster import Outcome
+from tests.storage.sectors import SMALL_FILES, bad_sector
 from tests.storage.test_damage import STRAYS
 from tests.storage.test_log import commit
 
@@ -320,18 +322,34 @@ def test_missing_segments_in_a_row_are_one_finding(data: Path) -> None:
 def test_what_follows_a_sector_that_cannot_be_read_is_checked(data: Path, monkeypatch, bad) -> None:
     first, second = segments(data)[:2]
     flip(second, 600)
-    read = OsFile.read
-
-    def failing(file, offset, length):
-        is_first = os.path.samestat(os.fstat(file._fd), first.stat())
-        if is_first and offset <= bad < offset + length:
-            raise OSError(errno.EIO, os.strerror(errno.EIO))
-        return read(file, offset, length)
-
-    monkeypatch.setattr(OsFile, "read", failing)
+    bad_sector(monkeypatch, first, bad)
     _, found = check(data)
     assert (found[0].path, found[0].what) == (str(first), "cannot be read: Input/output error")
     assert str(second) in [finding.path for finding in found]
+
+
+@pytest.mark.parametrize("name", SMALL_FILES)
+def test_what_follows_a_small_file_that_cannot_be_read_is_checked(data, monkeypatch, name):
+    sound, _ = check(data)
+    path = bad_sector(monkeypatch, data / "log" / name)
+    checked, (finding,) = check(data)
+    assert str(finding) == f"{path}: cannot be read: Input/output error; a start stops here"
+    assert checked == sound._replace(damage=1)
+
+
+@pytest.mark.parametrize("name", [*SMALL_FILES, segment_name(1)])
+def test_a_start_names_the_file_that_cannot_be_read(data, monkeypatch, name):
+    path = bad_sector(monkeypatch, data / "log" / name)
+    with pytest.raises(OSError, match=re.escape(f"Input/output error: '{path}'")):  # noqa: PT012
+        read_vow(OsDisk(data / "log"))
+        change_log(data, lambda _: None)
+
+
+@pytest.mark.parametrize("name", [*SMALL_FILES, segment_name(1)])
+def test_a_lack_of_rights_is_no_finding(data, monkeypatch, name):
+    bad_sector(monkeypatch, data / "log" / name, code=errno.EACCES)
+    with pytest.raises(PermissionError):
+        check(data)
 
 
 def test_an_unfinished_write_is_no_damage(data: Path) -> None:

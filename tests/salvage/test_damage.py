@@ -30,10 +30,11 @@ from racos.storage.memdisk import MemDisk
 from racos.storage.record import HEAD_BYTES, MAGIC, SEGMENT_HEADER_BYTES, parse_segment_header
 from racos.storage.scan import Scan
 from racos.storage.segment import segment_name
-from racos.storage.vow import Written, write_vow
+from racos.storage.vow import VOW_NAME, Written, write_vow
 from tests.node.cluster import Cluster
 from tests.node.test_accounts import SETUP, by
 from tests.salvage.test_schedules import CLUSTER, keep
+from tests.storage.sectors import SMALL_FILES, bad_sector
 from tests.storage.test_damage import STRAYS
 from tests.storage.test_log import commit
 
@@ -112,6 +113,22 @@ def test_a_stray_file_costs_nothing(members, name):
     (members[0] / "log" / name).write_text("no segment")
     found, keys = run(members[0], members[1])
     assert (found.is_whole, keys, found.sources[0].damage) == (True, set(KEYS), before)
+
+
+@pytest.mark.parametrize("name", SMALL_FILES)
+def test_a_small_file_that_cannot_be_read_is_named_and_done_without(members, monkeypatch, name):
+    path = bad_sector(monkeypatch, members[0] / "log" / name)
+    found, keys = run(members[0], members[1])
+    assert (found.is_whole, keys) == (True, set(KEYS))
+    assert found.sources[0].damage.count(f"{path}: Input/output error") == 1
+    assert found.is_complete == (name != VOW_NAME)
+
+
+@pytest.mark.parametrize("name", SMALL_FILES)
+def test_a_lack_of_rights_is_no_damage(members, monkeypatch, name):
+    path = bad_sector(monkeypatch, members[0] / "log" / name, code=errno.EACCES)
+    with pytest.raises(PermissionError, match=re.escape(str(path))):
+        run(*members, accept_loss=True)
 
 
 def test_a_batch_that_cannot_be_read(members: list[Path]) -> None:
