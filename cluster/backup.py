@@ -64,7 +64,7 @@ def restore_command(
     from racos.backup.restore import restore
     from racos.backup.source import BackupError, Source
     from racos.node.settings.config import ConfigError, parse
-    from racos.storage.ballast import NO_SPACE
+    from racos.storage.disk import is_about_disk
     from racos.storage.identity import IdentityError
     from racos.storage.log import LogError
 
@@ -86,7 +86,7 @@ def restore_command(
     except (BackupError, BadDatabase, ConfigError, IdentityError, LogError) as error:
         raise ClusterError(str(error)) from None
     except OSError as error:
-        if error.filename is None and error.errno in NO_SPACE:  # a write does not know its file
+        if error.filename is None and is_about_disk(error):
             error.filename = config.data_dir
         raise
     print(

@@ -7,6 +7,8 @@ import sys
 
 from racos import __version__
 
+from .answer import answer
+
 
 def main() -> int:
     """Runs the command of sys.argv; the exit code. Errors are one line on stderr, never a trace."""
@@ -16,8 +18,7 @@ def main() -> int:
 
         return serve(argv[1:], os.environ, program="racos serve", version=f"racos {__version__}")
     if argv in (["--version"], ["version"]):
-        print(f"racos {__version__}")
-        return 0
+        return answer(f"racos {__version__}")
     from .commands import run
 
     return run(argv)

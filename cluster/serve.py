@@ -11,6 +11,8 @@ from contextlib import contextmanager
 
 from racos.node.settings.flags import Ask, Asked, ConfigError, help_text, read
 
+from .answer import answer
+
 
 def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, version: str) -> int:
     """Runs a node until it is told to stop; the exit code. Wrong flags: one line on stderr, 1."""
@@ -28,8 +30,7 @@ def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, vers
             from racos.node.settings.config import configure
         config = configure(given)
     except Asked as asked:
-        print(version if asked.ask is Ask.VERSION else help_text(program))
-        return 0
+        return answer(version if asked.ask is Ask.VERSION else help_text(program))
     except ConfigError as error:
         return _refuse(program, str(error))
     with _uncollected():

@@ -9,7 +9,7 @@ import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Annotated, Final, TypeAlias
+from typing import IO, TYPE_CHECKING, Annotated, Final, TextIO, TypeAlias
 
 import typer
 
@@ -60,7 +60,7 @@ def put_command(
         _client(name, endpoints, cacert, cert, key, user, password) as client,
     ):
         began = time.monotonic()
-        with client.upload(name, lease=id_) as upload:
+        with client.upload(_key(name), lease=id_) as upload:
             for chunk in source:
                 upload.write(chunk)
         took = time.monotonic() - began
@@ -107,9 +107,9 @@ def del_command(
 
     with _client(name, endpoints, cacert, cert, key, user, password) as client:
         with suppress(Damaged):
-            if client.download(name) is None:
+            if client.download(_key(name)) is None:
                 raise ClusterError(f"{name}: there is no such key")
-        done = client.delete(name)
+        done = client.delete(_key(name))
     print(f"deleted at revision {done.revision}")
 
 
@@ -124,7 +124,12 @@ def tidy_command(
 ) -> None:
     """Remove what is left of large values that other tools have deleted or replaced."""
     with _client(prefix, endpoints, cacert, cert, key, user, password) as client:
-        print(f"removed what was left of {client.tidy(prefix)} values")
+        print(f"removed what was left of {client.tidy(_key(prefix))} values")
+
+
+def _key(name: str) -> bytes:
+    """Python hands on the bytes of an argument that are no text as surrogates."""
+    return name.encode(errors="surrogateescape")
 
 
 @contextmanager
@@ -161,10 +166,16 @@ def _client(
 def _source(file: str) -> Generator[Iterator[bytes]]:
     """What is in the file, a part at a time."""
     if file == STREAM:
-        yield _chunks(sys.stdin.buffer)
+        yield _chunks(_open(sys.stdin, "stdin").buffer)
         return
     with open(file, "rb") as opened:
         yield _unchanged(file, opened)
+
+
+def _open(stream: TextIO | None, name: str) -> TextIO:
+    if stream is None:
+        raise ClusterError(f"{name} is closed")
+    return stream
 
 
 def _chunks(opened: IO[bytes]) -> Iterator[bytes]:
@@ -206,7 +217,7 @@ def _version(client: Client, name: str, revision: int) -> int:
     from racos.client.outcomes import Compacted
 
     try:
-        found = client.download(name, revision=revision)
+        found = client.download(_key(name), revision=revision)
     except Compacted:
         return 0
     return 0 if found is None else found.revision
@@ -218,7 +229,7 @@ def _fetch(client: Client, name: str, revision: int, file: str) -> None:
 
     for left in reversed(range(_READS_MAX)):
         try:
-            download = client.download(name, revision=revision)
+            download = client.download(_key(name), revision=revision)
         except Compacted:
             raise ClusterError(
                 f"{name}: revision {revision} is compacted: it is not kept any more"
@@ -239,7 +250,7 @@ def _fetch(client: Client, name: str, revision: int, file: str) -> None:
 def _write(download: PlainDownload, file: str) -> None:
     """A file has its old content until the new one is whole."""
     if file == STREAM:
-        with open(sys.stdout.fileno(), "wb", 0, closefd=False) as target:
+        with open(_open(sys.stdout, "stdout").fileno(), "wb", 0, closefd=False) as target:
             _copy(download, target, file)
         return
     with whole_file(Path(file)) as whole:

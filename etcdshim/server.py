@@ -78,9 +78,8 @@ from racos.node.node import Node
 from racos.node.settings.config import ConfigError, NodeConfig
 from racos.node.settings.flags import parse_seconds
 from racos.node.settings.identity import identify
-from racos.storage.ballast import NO_SPACE
 from racos.storage.descriptors import TooFew, for_clients, raise_limit
-from racos.storage.disk import Disk, OsDisk
+from racos.storage.disk import Disk, OsDisk, is_about_disk
 from racos.storage.identity import IdentityError, is_about_identity
 from racos.storage.log import LogError
 from racos.tls.credentials import Credentials
@@ -280,8 +279,7 @@ def run(
     except KeyboardInterrupt:
         return _refuse(config, "interrupted before it began to serve")
     except OSError as error:
-        # A write that fails does not know its file.
-        place = error.filename or (config.data_dir if error.errno in NO_SPACE else None)
+        place = error.filename or (config.data_dir if is_about_disk(error) else None)
         where = "" if place is None else f"{place}: "
         return _refuse(config, f"{where}{error.strerror or error}")
     except BaseExceptionGroup as group:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from types import TracebackType
 
 from racos.backup.pages import (
@@ -28,7 +29,7 @@ from racos.backup.pages import (
     parse_meta,
 )
 
-__all__ = ["BadDatabase", "Database"]
+__all__ = ["BadDatabase", "Database", "naming"]
 
 _DEPTH_MAX = 64
 _PAGE_BYTES_MAX = 1 << 20
@@ -37,6 +38,16 @@ _VALUE_BYTES_MAX = 1 << 31  # bbolt's own bound on a value
 
 class BadDatabase(Exception):
     """The file is not a sound bbolt database; one line says what and where."""
+
+
+@contextmanager
+def naming(path: str) -> Iterator[None]:
+    """A read that fails does not know its file."""
+    try:
+        yield
+    except OSError as error:
+        error.filename = path
+        raise
 
 
 class Database:
@@ -137,9 +148,13 @@ class Database:
             )
         return meta
 
+    def _read(self, length: int, offset: int) -> bytes:
+        with naming(self._path):
+            return os.pread(self._fd, length, offset)
+
     def _try_meta(self, offset: int) -> Meta | str:
         try:
-            return parse_meta(os.pread(self._fd, 512, offset))
+            return parse_meta(self._read(512, offset))
         except BadMeta as bad:
             return str(bad)
 
@@ -189,7 +204,7 @@ class Database:
         size = self._meta.page_bytes
         if not 2 <= number < self._meta.pages:
             raise self._bad(f"{where}: there are {self._meta.pages} pages")
-        data = os.pread(self._fd, size, number * size)
+        data = self._read(size, number * size)
         if len(data) < size:
             raise self._bad(f"{where}: the file ends before")
         named, flags, _, overflow = PAGE_HEAD.unpack_from(data)
@@ -198,7 +213,7 @@ class Database:
         if number + overflow >= self._meta.pages or overflow * size > _VALUE_BYTES_MAX:
             raise self._bad(f"{where}: it goes on beyond the last page")
         if overflow:
-            data += os.pread(self._fd, overflow * size, (number + 1) * size)
+            data += self._read(overflow * size, (number + 1) * size)
         return flags, data
 
     def _leaf(self, data: bytes, where: str) -> Iterator[Entry]:

@@ -19,7 +19,7 @@ from google.protobuf.message import DecodeError, Message
 from racos.backup.accounts import accounts_in
 from racos.backup.contents import BUCKETS, GHOST, KEYS, revision_key
 from racos.backup.kind import HEAD_BYTES, not_a_backup
-from racos.backup.reader import BadDatabase, Database
+from racos.backup.reader import BadDatabase, Database, naming
 from racos.mvcc.auth.commands import Accounts
 from racos.mvcc.command import Alarm, KeyValue, LeaseGrant
 from racos.pb import backup_pb2 as pb
@@ -71,7 +71,7 @@ class Source:
                 f"{self.path}: a backup is not read in order: save the pipe to a file"
             )
         size = found.st_size
-        with open(path, "rb") as file:
+        with naming(self.path), open(path, "rb") as file:
             if why := not_a_backup(file.read(HEAD_BYTES), size):
                 raise BadDatabase(f"{self.path}: {why}")
         has_trailer = size % _SECTOR_BYTES == _TRAILER_BYTES
@@ -227,7 +227,7 @@ class Source:
 
     def _check_hash(self, size: int) -> None:
         digest = sha256()
-        with open(self.path, "rb") as file:
+        with naming(self.path), open(self.path, "rb") as file:
             for start in range(0, size, _COPY_BYTES):
                 digest.update(file.read(min(_COPY_BYTES, size - start)))
             expected = file.read(_TRAILER_BYTES)

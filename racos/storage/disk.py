@@ -97,6 +97,11 @@ def is_shortage(error: Exception) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
+def is_about_disk(error: OSError) -> bool:
+    """Whether a disk is full or broken; a write or sync that fails so does not know its file."""
+    return error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EIO)
+
+
 def is_bad_file(error: OSError) -> bool:
     """Whether a read has failed for a reason that lies in the file, as a sector that is gone."""
     return not (isinstance(error, PermissionError) or is_shortage(error))

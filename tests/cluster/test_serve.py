@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -65,6 +66,22 @@ def test_a_wrong_flag_is_one_line_and_exit_code_1(
 
 
 @pytest.mark.process
+@pytest.mark.parametrize("words", ["--version", "serve --version", "serve --help"])
+def test_an_answer_that_nobody_takes_is_no_traceback(words: str) -> None:
+    def ended(output: int) -> tuple[int, str]:
+        command = [sys.executable, "-m", "cluster.cli", *words.split()]
+        done = subprocess.run(
+            command, cwd=ROOT, stdout=output, stderr=subprocess.PIPE, text=True, check=False
+        )
+        os.close(output)
+        return done.returncode, done.stderr
+
+    reader, writer = os.pipe()
+    os.close(reader)
+    assert ended(writer) == (1, "")
+    assert ended(os.open("/dev/full", os.O_WRONLY)) == (1, "racos: No space left on device\n")
+
+
 def test_start_without_assertions_is_refused() -> None:
     done = subprocess.run(
         [sys.executable, "-O", "-m", "cluster.cli", "serve", "--version"],

@@ -106,6 +106,26 @@ def test_deleting_and_tidying(terminal: Terminal, tmp_path: Path) -> None:
         assert client.list(VALUES).items == ()
 
 
+def test_a_key_is_any_bytes(terminal: Terminal, tmp_path: Path) -> None:
+    source, key = tmp_path / "source", b"caf\xe9"
+    source.write_bytes(LARGE)
+    typed = key.decode(errors="surrogateescape")  # as Python hands on an argument
+    terminal.run("put", typed, source)
+    with plain.Client(terminal.address) as client:
+        assert b"".join(client.download(key)) == LARGE
+    assert terminal.run("get", typed) == LARGE
+    terminal.run("tidy", typed)
+    terminal.run("del", typed)
+    assert "no such key" in terminal.refused("get", typed)
+
+
+@pytest.mark.parametrize(("word", "stream"), [("put", "stdin"), ("get", "stdout")])
+def test_a_closed_stream_is_named(terminal: Terminal, monkeypatch, word, stream) -> None:
+    etcdctl(f"--endpoints={terminal.address}", "put", "k", "v")
+    monkeypatch.setattr(sys, stream, None)
+    assert terminal.refused(word, "k", "-") == f"racos: {stream} is closed\n"
+
+
 def test_mistakes(terminal: Terminal, tmp_path: Path) -> None:
     source = tmp_path / "source"
     source.write_bytes(LARGE)

@@ -1,5 +1,6 @@
 """What people point the commands at: volumes, pipes, links, full disks, and any endpoint."""
 
+import errno
 import os
 import signal
 import socket
@@ -13,7 +14,7 @@ from contextlib import closing
 import grpc
 import pytest
 
-from cluster import connection
+from cluster import commands, connection
 from cluster.commands import run as command
 from cluster.interruption import interruptible
 from cluster.spec import free_ports, lay_out
@@ -22,11 +23,13 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import WatchStub
 from racos import endpoints
 from racos.client.plain import Client
+from racos.storage.disk import OsFile
 from racos.tls.client import ClientTls
 from tests.e2e.backups import racos
 from tests.e2e.serving import CLEAN, ROOT, contents, refusal, serve, serving
 from tests.processes import running
 from tests.robustness.small_disk import Tmpfs
+from tests.storage.sectors import bad_sector
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -172,6 +175,30 @@ def test_a_restore_into_a_mounted_volume(node, volume, tmp_path):
     done = run("restore", backup, "--data-dir", tmp_path / "volume", before=volume.prefix)
     assert done.returncode == 0, done.stderr
     assert sorted(os.listdir(volume.inside)) == ["LOCK", "identity.json", "log"]
+
+
+def test_a_restore_onto_a_broken_disk_names_it(node, tmp_path, monkeypatch, capsys):
+    def failing(_fd):
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    backup, target = tmp_path / "backup.db", tmp_path / "data"
+    assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0
+    monkeypatch.setattr(OsFile, "sync", failing)
+    assert commands.run(["restore", str(backup), "--data-dir", str(target)]) == 1
+    assert capsys.readouterr().err == f"racos: {target}: Input/output error\n"
+    assert not target.exists()
+
+
+@pytest.mark.parametrize("share", [0, 0.5, None], ids=["head", "page", "first read"])
+def test_a_backup_that_cannot_be_read_is_named(node, tmp_path, monkeypatch, capsys, share):
+    backup = tmp_path / "backup.db"
+    if share is None:
+        backup.symlink_to("/proc/self/mem")  # nothing lies at its beginning
+    else:
+        assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0
+        bad_sector(monkeypatch, backup, int(share * backup.stat().st_size))
+    assert commands.run(["restore", str(backup), "--data-dir", str(tmp_path / "data")]) == 1
+    assert capsys.readouterr().err == f"racos: {backup}: Input/output error\n"
 
 
 def test_a_restore_onto_a_full_disk_says_so_and_leaves_nothing(node, volume, tmp_path):

@@ -12,7 +12,7 @@ from contextlib import suppress
 import grpc
 import pytest
 
-from cluster.spec import free_ports
+from cluster.spec import ClusterError, free_ports
 from cluster.supervisor import LocalCluster
 from etcdshim.pb import rpc_pb2 as pb
 from racos.node.disk.free_space import LOOK_SECONDS
@@ -46,6 +46,12 @@ async def test_a_disk_that_breaks_ends_its_node_and_nobody_else() -> None:
         await assert_sound(cluster, load.operations)
         print(f"broken after {SYNCS} syncs: {lines[0]}; longest gap {gap:.0f} ms")
         assert_time(gap, GAP_MS_MAX, "longest gap, ms")
+
+
+def test_one_that_is_broken_from_the_start_is_named() -> None:
+    cluster = FaultyCluster(1, {"n1": Fault("breaking", 0)})
+    with pytest.raises(ClusterError, match="/n1: Input/output error"), cluster:
+        pass
 
 
 async def test_so_does_a_directory_that_is_taken_away(three: LocalCluster) -> None:
