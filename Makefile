@@ -24,6 +24,8 @@ PROGRAMS := $(VENV)/programs
 
 # Containers often set it. Each of the many servers that tests start would compile all of Racos anew.
 unexport PYTHONDONTWRITEBYTECODE
+# Likewise, and it would hide from tests what a command has forgotten to flush.
+unexport PYTHONUNBUFFERED
 
 .PHONY: help up down test programs soak coverage lint format bench micro clean
 

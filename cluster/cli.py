@@ -7,7 +7,7 @@ import sys
 
 from racos import __version__
 
-from .answer import answer
+from .stdout import answer, ended, write_by_line
 
 
 def main() -> int:
@@ -21,7 +21,8 @@ def main() -> int:
         return answer(f"racos {__version__}")
     from .commands import run
 
-    return run(argv)
+    write_by_line()
+    return ended(run(argv))
 
 
 if __name__ == "__main__":

@@ -9,6 +9,8 @@ from typing import Annotated
 
 import typer
 
+from .stdout import answer
+
 _PATIENCE = 1.0  # seconds before, and between, lines about the progress
 _UNIT = 1024 * 1024
 
@@ -24,7 +26,7 @@ def fsck_command(
 
     progress = _Progress()
     try:
-        checked = fsck(directory, print, progress)
+        checked = fsck(directory, _tell, progress)
     except NotChecked as error:
         print(f"racos: {error}", file=sys.stderr)
         raise typer.Exit(2) from None
@@ -38,6 +40,12 @@ def fsck_command(
         f"the index, {checked.bytes / _UNIT:.1f} MiB in {progress.seconds:.1f} s"
     )
     raise typer.Exit(1 if checked.damage else 0)
+
+
+def _tell(finding: object) -> None:
+    """An OSError would be taken for one of the directory."""
+    if code := answer(str(finding)):
+        raise typer.Exit(code)
 
 
 class _Progress:

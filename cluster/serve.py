@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from racos.node.settings.flags import Ask, Asked, ConfigError, help_text, read
 
-from .answer import answer
+from .stdout import answer
 
 
 def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, version: str) -> int:

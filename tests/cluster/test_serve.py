@@ -66,10 +66,15 @@ def test_a_wrong_flag_is_one_line_and_exit_code_1(
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("words", ["--version", "serve --version", "serve --help"])
-def test_an_answer_that_nobody_takes_is_no_traceback(words: str) -> None:
+@pytest.mark.parametrize(
+    "words", ["--version", "serve --help", "--help", "fsck {}", "certs {} --client a --replace"]
+)
+def test_an_answer_that_nobody_takes_is_no_traceback(words: str, monkeypatch, tmp_path) -> None:
+    (tmp_path / "log").mkdir()
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+
     def ended(output: int) -> tuple[int, str]:
-        command = [sys.executable, "-m", "cluster.cli", *words.split()]
+        command = [sys.executable, "-m", "cluster.cli", *words.format(tmp_path).split()]
         done = subprocess.run(
             command, cwd=ROOT, stdout=output, stderr=subprocess.PIPE, text=True, check=False
         )
