@@ -84,8 +84,10 @@ class Growing:
         inline_limit: int = 64,
         space: Space = Space(),  # noqa: B008 (a constant)
         segment_bytes: int = SEGMENT_BYTES,
+        **settings: float,
     ) -> None:
         self.seed = seed
+        self.settings = settings
         self.now = 0.0
         self.segment_bytes = segment_bytes
         self.founding = Quorum.of(total)
@@ -134,7 +136,7 @@ class Growing:
         settle_vow(member.shelf, vow, told, member.id)
         quorum, lane, is_new = standing(member.shelf, told, peer, member.id, member.generation)
         driver = Driver(
-            Settings(quorum, lane, b"test", self.lives),
+            Settings(quorum, lane, b"test", self.lives)._replace(**self.settings),
             Codec(quorum.data, quorum.total),
             World(
                 log,

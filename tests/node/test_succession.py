@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from racos.core.config import Config
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.members.commands import MemberLeave
 from tests.node.cluster import Outcome
@@ -90,3 +91,22 @@ def test_the_power_fails_at_each_step(before, after, cut):
         change.finish()
         if was_over:
             break
+
+
+def test_no_lane_is_off_in_the_next_generation():
+    """Its lanes are those of other members. The epoch is what clients see as the term."""
+    cluster = Growing(5, lane_off_after=0.1)
+    cluster.crash(2)
+    for number in range(STEPS_MAX):
+        cluster.do(1, Put(b"k", b"%d" % number))
+        if (before := cluster.driver(1).replica.configs.newest).off:
+            break
+    assert before.off == 0b10
+    for id_ in (2, 5):
+        cluster.remove(id_, through=1)
+    assert cluster.run(15.0, agreed(cluster, 1, 3, 4)), cluster.describe()
+    for id_ in (1, 3, 4):
+        driver = cluster.driver(id_)
+        first = driver.succession.kept.generations.newest.first
+        assert driver.replica.configs.known == (Config(before.epoch + 1, first),)
+        cluster.do(id_, Put(b"k", b"after"))
