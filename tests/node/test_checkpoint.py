@@ -215,6 +215,24 @@ def test_the_index_is_flushed_after_a_while_without_much_traffic() -> None:
     assert cluster.shelves[0].unflushed_bytes == 0
 
 
+@pytest.mark.parametrize(
+    "flushes", [Flushes(seconds=1.0), Flushes(log_bytes=100_000)], ids=["time", "log"]
+)
+def test_each_flush_counts_from_the_one_before(flushes: Flushes, monkeypatch) -> None:
+    """Else every tick would flush from then on, which no short benchmark shows."""
+    cluster = Cluster(1, 0, 1)
+    cluster.options = cluster.options._replace(flushes=flushes)
+    power_cut(cluster)
+    times, real = [], MemoryShelf.flush
+    monkeypatch.setattr(
+        MemoryShelf, "flush", lambda shelf: (times.append(cluster.now), real(shelf))
+    )
+    while cluster.now < 3.5:  # 100 kB a second
+        cluster.submit(0, Put(b"k", bytes(5000)))
+        cluster.run(0.05)
+    assert len(times) == 3
+
+
 def test_keys_are_loaded_in_the_background_after_a_start() -> None:
     cluster = Cluster(1, 0, 1)
     put_many(cluster, 30)
