@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, Final
 
-__all__ = ["PRIVATE", "is_special", "whole_file"]
+__all__ = ["PRIVATE", "is_special", "naming", "whole_file"]
 
 PRIVATE: Final = 0o600
 
@@ -29,12 +29,12 @@ def whole_file(path: Path, mode: int | None = None, suffix: str = "") -> Generat
     """
     # Asked before links are resolved: those of /dev/fd lead to names that are not there.
     if is_special(path):
-        with _named(path, path), path.open("wb") as file:
+        with naming(path), path.open("wb") as file:
             yield file
         return
     target = Path(os.path.realpath(path))
     draft = target.with_name(target.name + (suffix or f".{os.getpid()}.part"))
-    with _named(path, draft):
+    with naming(path, draft):
         draft.unlink(missing_ok=True)
         try:
             descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
@@ -51,12 +51,12 @@ def whole_file(path: Path, mode: int | None = None, suffix: str = "") -> Generat
 
 
 @contextmanager
-def _named(path: Path, written: Path) -> Generator[None]:
-    """Errors of writing name no file, and others one that nobody has heard of."""
+def naming(path: Path | str, draft: Path | None = None) -> Generator[None]:
+    """Errors of reading and writing name no file, and others a draft that nobody has heard of."""
     try:
         yield
     except OSError as error:
-        if error.errno is None or error.filename not in (None, str(written)):
+        if error.errno is None or error.filename not in (None, str(draft or path)):
             raise
         raise OSError(error.errno, error.strerror, str(path)) from None
 

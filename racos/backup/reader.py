@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from types import TracebackType
 
 from racos.backup.pages import (
@@ -28,8 +27,9 @@ from racos.backup.pages import (
     Meta,
     parse_meta,
 )
+from racos.whole_file import naming
 
-__all__ = ["BadDatabase", "Database", "naming"]
+__all__ = ["BadDatabase", "Database"]
 
 _DEPTH_MAX = 64
 _PAGE_BYTES_MAX = 1 << 20
@@ -38,16 +38,6 @@ _VALUE_BYTES_MAX = 1 << 31  # bbolt's own bound on a value
 
 class BadDatabase(Exception):
     """The file is not a sound bbolt database; one line says what and where."""
-
-
-@contextmanager
-def naming(path: str) -> Iterator[None]:
-    """A read that fails does not know its file."""
-    try:
-        yield
-    except OSError as error:
-        error.filename = path
-        raise
 
 
 class Database:

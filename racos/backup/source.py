@@ -19,10 +19,11 @@ from google.protobuf.message import DecodeError, Message
 from racos.backup.accounts import accounts_in
 from racos.backup.contents import BUCKETS, GHOST, KEYS, revision_key
 from racos.backup.kind import HEAD_BYTES, not_a_backup
-from racos.backup.reader import BadDatabase, Database, naming
+from racos.backup.reader import BadDatabase, Database
 from racos.mvcc.auth.commands import Accounts
 from racos.mvcc.command import Alarm, KeyValue, LeaseGrant
 from racos.pb import backup_pb2 as pb
+from racos.whole_file import naming
 
 __all__ = ["BackupError", "Source", "State"]
 

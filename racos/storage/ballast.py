@@ -6,18 +6,16 @@ promises, alarms, deletes and compactions still get through while nothing new is
 
 from __future__ import annotations
 
-import errno
 import threading
 from collections.abc import Callable
 from contextlib import closing
-from typing import Final, TypeVar
+from typing import TypeVar
 
-from racos.storage.disk import Disk
+from racos.storage.disk import NO_SPACE, Disk
 
 __all__ = ["BALLAST_NAME", "NO_SPACE", "Ballast", "insist"]
 
 BALLAST_NAME = "ballast"
-NO_SPACE: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
 _PARTS = 8  # it grows and shrinks by at least such a part
 
 _T = TypeVar("_T")

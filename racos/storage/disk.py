@@ -11,7 +11,7 @@ import errno
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from racos.buffers import Buffer, unwritten
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
@@ -19,6 +19,8 @@ from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, ar
 from racos.storage.release import Releaser
 
 __all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable", "Scannable"]
+
+NO_SPACE: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
 
 
 class Readable(Protocol):
@@ -99,7 +101,7 @@ def is_shortage(error: Exception) -> bool:
 
 def is_about_disk(error: OSError) -> bool:
     """Whether a disk is full or broken; a write or sync that fails so does not know its file."""
-    return error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EIO)
+    return error.errno in NO_SPACE or error.errno == errno.EIO
 
 
 def is_bad_file(error: OSError) -> bool:
