@@ -63,6 +63,16 @@ def test_what_runs_in_idle_time_ends_with_the_rest(tmp_path, number):
     assert not sleeper.exists()
 
 
+def test_what_waits_in_real_time_is_not_timeless():
+    files = ["sim/test_world.py", "node/test_flusher.py", "mvcc/test_history.py", "erasure"]
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "timeless"]
+    command += [f"tests/{name}" for name in files]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
+    assert "test_world.py::test_seed[4]" in done.stdout
+    for other in ("on_the_process_that_runs_it", "test_flusher", "test_history", "erasure"):
+        assert other not in done.stdout
+
+
 @pytest.mark.parametrize("fails", [None, "lint", "test", "programs"])
 def test_ci_needs_lint_and_tests_but_not_the_programs(tmp_path, fails):
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")

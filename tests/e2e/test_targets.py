@@ -201,6 +201,18 @@ def test_a_backup_that_cannot_be_read_is_named(node, tmp_path, monkeypatch, caps
     assert capsys.readouterr().err == f"racos: {backup}: Input/output error\n"
 
 
+def test_so_is_one_that_fails_while_its_hash_is_checked(node, tmp_path, monkeypatch, capsys):
+    def then_fails(*_):
+        backup.unlink()
+        backup.symlink_to("/proc/self/mem")
+
+    backup = tmp_path / "backup.db"
+    assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0
+    monkeypatch.setattr("racos.backup.source.not_a_backup", then_fails)
+    assert commands.run(["restore", str(backup), "--data-dir", str(tmp_path / "data")]) == 1
+    assert capsys.readouterr().err == f"racos: {backup}: Input/output error\n"
+
+
 def test_a_restore_onto_a_full_disk_says_so_and_leaves_nothing(node, volume, tmp_path):
     backup = tmp_path / "backup.db"
     assert run("snapshot", "save", backup, "--endpoint", node.endpoints()[0]).returncode == 0

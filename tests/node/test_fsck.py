@@ -40,6 +40,7 @@ from racos.storage.disk import OsDisk
 from racos.storage.identity import DirectoryLock, check_or_create
 from racos.storage.index import Index
 from racos.storage.log import GroupCommit, Log
+from racos.storage.removed import REMOVED_NAME
 from racos.storage.segment import segment_name
 from racos.storage.survey import Finding
 from racos.storage.vow import VOW_NAME, Written, read_vow, write_vow
@@ -335,6 +336,13 @@ def test_what_follows_a_small_file_that_cannot_be_read_is_checked(data, monkeypa
     checked, (finding,) = check(data)
     assert str(finding) == f"{path}: cannot be read: Input/output error; a start stops here"
     assert checked == sound._replace(damage=1)
+
+
+def test_no_new_index_is_promised_if_removed_segments_cannot_be_told(data, monkeypatch):
+    index_gone(data)
+    bad_sector(monkeypatch, data / "log" / REMOVED_NAME)
+    _, (_, finding) = check(data)
+    assert (finding.what, finding.is_damage) == ("there is no index", True)
 
 
 @pytest.mark.parametrize("name", [*SMALL_FILES, segment_name(1)])

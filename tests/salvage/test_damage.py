@@ -124,6 +124,13 @@ def test_a_small_file_that_cannot_be_read_is_named_and_done_without(members, mon
     assert found.is_complete == (name != VOW_NAME)
 
 
+def test_so_is_a_segment_that_others_make_up_for(members, monkeypatch):
+    path = bad_sector(monkeypatch, members[0] / "log" / segment_name(1))
+    found, keys = run(*members)
+    assert (found.is_whole, keys) == (True, set(KEYS))
+    assert f"{path}: Input/output error" in found.sources[0].damage
+
+
 @pytest.mark.parametrize("name", SMALL_FILES)
 def test_a_lack_of_rights_is_no_damage(members, monkeypatch, name):
     path = bad_sector(monkeypatch, members[0] / "log" / name, code=errno.EACCES)
