@@ -1,8 +1,9 @@
-"""Files that people write, in the encodings that their editors and shells choose."""
+"""Files and their names, in the encodings that people's editors and shells choose."""
 
 from __future__ import annotations
 
 import codecs
+import os
 
 
 def encoding_of(data: bytes) -> str:
@@ -12,3 +13,12 @@ def encoding_of(data: bytes) -> str:
     if b"\0" in data[:2]:
         return "utf-16-be" if data[0] == 0 else "utf-16-le"
     return "utf-8-sig"
+
+
+def in_utf8(path: os.PathLike[str]) -> str | None:
+    """A path for a library that knows no locale: the text whose UTF-8 is the path's bytes. None if
+    there is no such text."""
+    try:
+        return os.fsencode(path).decode()
+    except UnicodeError:
+        return None

@@ -57,6 +57,7 @@ from racos.storage.longstep import (
 )
 from racos.storage.manifest import check_manifest
 from racos.storage.seeks import TOO_MANY_MARKS, Lasts, lasts_of, stems_among, stems_of, values_of
+from racos.text import in_utf8
 
 __all__ = [
     "DAMAGED",
@@ -667,10 +668,13 @@ def _open(directory: Path, memtable_bytes: int) -> Rdict:
 
 def open_database(directory: Path, options: Options, access: AccessType) -> Rdict:
     """Raises what the library does, or ShelfError."""
+    name = in_utf8(directory)
+    if name is None:
+        raise ShelfError("its path is not UTF-8")
     check_manifest(directory)
     # Unless the column family is named, the library gives one that exists what it can read back of
     # the last run's options: no Bloom filter, and a cache of 8 MiB.
-    return Rdict(str(directory), options, {"default": options}, access)
+    return Rdict(name, options, {"default": options}, access)
 
 
 def index_options(memtable_bytes: int = MEMTABLE_BYTES) -> Options:

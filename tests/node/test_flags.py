@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -55,6 +56,9 @@ class TestDefaults:
         config = read("--name=a")
         assert config.data_dir == Path("a.etcd")
         assert config.initial_cluster == (("a", ("http://localhost:2380",)),)
+
+    def test_a_data_directory_that_the_index_cannot_name_is_refused(self) -> None:
+        assert "not UTF-8" in refusal("--data-dir=" + os.fsdecode(b"d\xe9"))
 
     def test_who_starts_in_a_data_directory_means_that_one(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import os
 import random
 import re
 import shutil
@@ -581,3 +582,22 @@ def test_a_full_disk_elsewhere_is_no_damage_of_an_index(tmp_path, monkeypatch, h
     with pytest.raises(OSError, match="No space left") as refused:
         FrozenIndex(place) if how == "read" else thaw(place, tmp_path / "copy")
     assert not Path(refused.value.filename).is_relative_to(place)
+
+
+def test_it_lies_in_its_directory_whatever_the_locale_calls_that(tmp_path):
+    """In ASCII, as in Latin-1, Python reads the bytes of an é as two other characters."""
+    code = (
+        "import pathlib, sys; from racos.storage.index import Index\n"
+        "Index(pathlib.Path(sys.argv[1]), member_id=1, cluster_id=2).close()"
+    )
+    environ = os.environ | {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
+    place = bytes(tmp_path) + "/é".encode()
+    subprocess.run([sys.executable, "-c", code, place], env=environ, check=True, timeout=60)
+    assert b"CURRENT" in os.listdir(place)
+    assert os.listdir(bytes(tmp_path)) == ["é".encode()]
+
+
+def test_a_path_that_is_not_utf8_is_named_and_is_no_damage(tmp_path):
+    with pytest.raises(ShelfError, match=r"cannot be opened: its path is not UTF-8$") as caught:
+        open_index(tmp_path / os.fsdecode(b"d\xe9"))
+    assert not means_damage(caught.value)

@@ -33,6 +33,7 @@ from racos.node.settings.flags import (
 from racos.node.settings.identity import Members, recall, update
 from racos.node.settings.logs import Rotation, level_of, outputs_of, rotation_of
 from racos.storage.identity import IDENTITY_NAME, Identity, IdentityError
+from racos.text import in_utf8
 from racos.tls.settings import TlsSettings
 from racos.unix_socket import socket_path
 
@@ -156,6 +157,7 @@ class NodeConfig:
         _check_choice("--engine", self.engine, ENGINES)
         _check_certificates(self)
         _check_cluster(self)
+        _check_names(self)
         _check_sizes(self)
 
 
@@ -488,11 +490,19 @@ def _check_cluster(config: NodeConfig) -> None:
         )
 
 
-def _check_sizes(config: NodeConfig) -> None:
+def _check_names(config: NodeConfig) -> None:
     if not config.name:
         raise ConfigError("--name is empty: give this member a name")
     if any("\ud800" <= char <= "\udfff" for char in config.name):  # bytes that mean no character
         raise ConfigError(f"--name {config.name!r} is not UTF-8")
+    if in_utf8(config.data_dir) is None:
+        raise ConfigError(
+            f"--data-dir {os.fsencode(config.data_dir)!r} is not UTF-8, which the index needs: "
+            "give it another name, or a link that has one"
+        )
+
+
+def _check_sizes(config: NodeConfig) -> None:
     most = data_fragments_max(config.engine, config.n, config.f)
     if config.kept is None and config.initial_cluster_state == "existing":
         most = max(most, config.data_fragments)  # the others will say how many members there are
