@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Sequence
+from itertools import takewhile
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
@@ -17,6 +18,7 @@ from racos.buffers import Buffer, unwritten
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
 from racos.storage.release import Releaser
+from racos.whole_file import naming
 
 __all__ = ["Buffer", "Disk", "DiskSpace", "File", "OsDisk", "ReadOnlyDisk", "Readable", "Scannable"]
 
@@ -117,8 +119,10 @@ class OsDisk:
         self._direct = DirectWriter()
         self._releaser = Releaser()
         if not self._directory.is_dir():
+            above = list(takewhile(lambda each: not each.exists(), self._directory.parents))
             self._directory.mkdir(mode=0o700, parents=True)
-            _sync_directory(self._directory.parent)
+            for made in (self._directory, *above):
+                _sync_directory(made.parent)
 
     def path(self, name: str) -> str:
         return str(self._directory / name)
@@ -154,7 +158,8 @@ class OsDisk:
             return
         fd = os.open(self.path(name), _OPEN_FLAGS | os.O_CREAT, 0o600)
         try:
-            _resize(fd, size_bytes)
+            with naming(self.path(name)):
+                _resize(fd, size_bytes)
         finally:
             os.close(fd)
 
@@ -224,9 +229,8 @@ class OsFile:
         except OSError as error:
             if error.errno == errno.EAGAIN:
                 return None
-            if error.errno == errno.EOPNOTSUPP:  # a file system that does not tell
-                return self.read(offset, length)
-            raise
+            # A file system that does not tell, or a sandbox: only a plain read says it is damage.
+            return self.read(offset, length)
         if count == length:
             return data
         # Short at the end of the file, or where the rest is not in memory.
@@ -304,10 +308,19 @@ def _resize(fd: int, size_bytes: int) -> None:
         os.ftruncate(fd, size_bytes)
         return
     try:
-        os.posix_fallocate(fd, size, size_bytes - size)
+        _allocate(fd, size, size_bytes - size)
     except OSError:
         os.ftruncate(fd, size)
         raise
+
+
+def _allocate(fd: int, offset: int, length: int) -> None:
+    try:
+        os.posix_fallocate(fd, offset, length)
+    except OSError as error:
+        if error.errno != errno.EOPNOTSUPP:
+            raise
+        write_all(fd, [bytes(length)], offset)  # glibc would have done so by itself, musl does not
 
 
 def _sync_directory(path: Path) -> None:

@@ -99,7 +99,8 @@ class DirectoryLock:
     def __init__(self, directory: str | os.PathLike[str]) -> None:
         """Make the directory (mode 0700) if it is missing, and lock it. IdentityError if taken."""
         try:
-            OsDisk(directory)
+            # An earlier process may have ended between a rename and its sync.
+            OsDisk(directory).sync_directory()
             self._take(directory, os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX)
         except OSError as error:
             raise IdentityError(f"data directory {directory}: {error.strerror}") from None

@@ -270,6 +270,8 @@ def test_a_restore_that_was_killed_is_done_again(path, store, tmp_path, monkeypa
     with monkeypatch.context() as patched:
         patched.setattr(OsDisk, "sync_directory", sync)
         restored(path, config_of("n1", target))
+    empty, *left = left
+    assert not any(empty.iterdir())
     assert [is_unfinished(each) for each in left] == [True] * (len(left) - 1) + [False]
     assert (left[-2] / LOG_FOLDER).exists()
     for directory in left:

@@ -206,3 +206,22 @@ def test_a_path_that_is_no_directory(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(IdentityError, match="file: File exists"):
         DirectoryLock(tmp_path / "file")
+
+
+@pytest.fixture
+def synced(monkeypatch):
+    paths, sync = set(), os.fsync
+    monkeypatch.setattr(
+        os, "fsync", lambda fd: paths.add(Path(f"/proc/self/fd/{fd}").resolve()) or sync(fd)
+    )
+    return paths
+
+
+def test_what_a_killed_process_has_renamed_is_durable_before_it_is_used(tmp_path, synced):
+    with DirectoryLock(tmp_path):
+        assert tmp_path.resolve() in synced
+
+
+def test_every_directory_that_is_made_on_the_way_is_durable(tmp_path, synced):
+    with DirectoryLock(tmp_path / "a" / "b" / "c"):
+        assert synced >= {tmp_path.resolve() / below for below in ("", "a", "a/b")}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 import stat
@@ -195,3 +196,35 @@ def test_a_commit_of_many_short_blobs_is_synced_whole(tmp_path, monkeypatch, cou
     assert sum(written) > 2000 * count
     assert not unsynced
     log.close()
+
+
+def refusing(number):
+    def call(*_):
+        raise OSError(number, os.strerror(number))
+
+    return call
+
+
+@pytest.mark.parametrize("number", [errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM, errno.ENOSYS])
+def test_a_system_that_cannot_read_at_once_reads_as_usual(tmp_path, monkeypatch, number):
+    file = OsDisk(tmp_path).create("a")
+    file.write_sync([b"content"], 0)
+    monkeypatch.setattr(os, "preadv", refusing(number))
+    assert file.read_now(3, 4) == b"tent"
+    file.close()
+
+
+def test_space_is_put_by_on_a_file_system_that_cannot_allocate(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "posix_fallocate", refusing(errno.EOPNOTSUPP))
+    written = []
+    write = os.pwritev
+    monkeypatch.setattr(os, "pwritev", lambda *args: written.append(write(*args)) or written[-1])
+    for size in (5000, 70_000):
+        OsDisk(tmp_path).reserve("ballast", size)
+        assert (tmp_path / "ballast").stat().st_size == sum(written) == size
+
+
+def test_space_that_cannot_be_put_by_names_the_file(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "posix_fallocate", refusing(errno.EPERM))
+    with pytest.raises(PermissionError, match="ballast"):
+        OsDisk(tmp_path).reserve("ballast", 5000)
