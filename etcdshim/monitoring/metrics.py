@@ -9,6 +9,7 @@ import os
 import resource
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from time import perf_counter
 from typing import Any, Final, NamedTuple
@@ -297,7 +298,8 @@ def _versions() -> Iterator[Metric]:
 
 
 def _descriptors() -> Iterator[Metric]:
-    used = len(os.listdir("/proc/self/fd"))
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    yield GaugeMetricFamily("os_fd_used", "The number of used file descriptors.", used)
+    with suppress(OSError):  # without /proc, all other figures are still worth having
+        used = len(os.listdir("/proc/self/fd"))
+        yield GaugeMetricFamily("os_fd_used", "The number of used file descriptors.", used)
     yield GaugeMetricFamily("os_fd_limit", "The file descriptor limit.", limit)

@@ -1,6 +1,7 @@
 """Plain calls that come in one read are served as one, and each ends as if it had come alone."""
 
 import asyncio
+import os
 import random
 from collections import Counter
 from types import SimpleNamespace
@@ -495,6 +496,16 @@ async def test_other_backends_serve_them_too(lacks):
     ends = await client.settle()
     kvs = [pb.RangeResponse.FromString(ends[stream][2][5:]).kvs[0] for stream in streams[3:]]
     assert [kv.mod_revision for kv in kvs] == [revision_of(ends[each]) for each in streams[:3]]
+
+
+async def test_metrics_do_without_proc(monkeypatch):
+    def names():
+        collector = CallCollector(Client().app, SimpleNamespace(health_checks=Counter()))
+        return {metric.name for metric in collector.collect()}
+
+    usual, listdir = names(), os.listdir
+    monkeypatch.setattr(os, "listdir", lambda path: listdir(f"/missing{path}"))
+    assert usual - names() == {"os_fd_used"}
 
 
 async def test_metrics_count_each_as_handled_once_it_is_answered():
