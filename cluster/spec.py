@@ -190,6 +190,7 @@ def save(directory: Path, spec: ClusterSpec, pids: dict[str, Pid]) -> None:
     record = {
         "format": _FORMAT_TLS if spec.tls else _FORMAT,
         "system": spec.system,
+        "directory": str(directory.absolute()),
         "token": spec.token,
         "flags": list(spec.flags),
         "nodes": nodes,
@@ -227,9 +228,18 @@ def load(directory: Path) -> tuple[ClusterSpec, dict[str, Pid]]:
         pids = {
             str(node["name"]): Pid(**node["process"]) for node in record["nodes"] if node["process"]
         }
+        if _is_copy(directory, record.get("directory", directory)):
+            pids = {}  # they are the original's
     except (KeyError, TypeError, ValueError) as error:
         raise ClusterError(f"{path} is damaged: {type(error).__name__} {error}") from None
     return spec, pids
+
+
+def _is_copy(directory: Path, original: Path | str) -> bool:
+    try:
+        return not directory.samefile(original)
+    except OSError:
+        return False  # it was moved
 
 
 def boot_id() -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import socket
 from collections.abc import Iterator
@@ -158,6 +159,17 @@ def test_the_file_of_another_boot_names_no_process(tmp_path: Path) -> None:
     assert StandInCluster.open(tmp_path).pids() == [own.pid]
     save(tmp_path, cluster.spec, {"n1": Pid(own.pid, own.start_ticks, "another boot")})
     assert StandInCluster.open(tmp_path).pids() == []
+
+
+def test_a_copy_of_the_directory_has_none_of_the_nodes(tmp_path: Path) -> None:
+    with StandInCluster(2, data_dir=tmp_path / "first") as cluster:
+        shutil.copytree(cluster.directory, tmp_path / "copy")
+        StandInCluster.open(tmp_path / "copy").stop_all()
+        assert len(cluster.pids()) == 2
+        (tmp_path / "link").symlink_to("first")
+        assert StandInCluster.open(tmp_path / "link").pids() == cluster.pids()
+        (tmp_path / "first").rename(tmp_path / "moved")
+        assert StandInCluster.open(tmp_path / "moved").pids() == cluster.pids()
 
 
 def test_a_directory_of_another_system_is_refused(cluster: StandInCluster) -> None:
