@@ -30,12 +30,8 @@ def add(cluster: LocalCluster, count: int, seconds: float) -> list[str]:
         endpoint = serving(cluster)
         name = cluster.add()
         url = cluster.peer_url(name)
-
-        def join(stub: Any, pb: Any, url: str = url) -> None:
-            stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]))
-
         try:
-            ask(cluster, endpoint, join)
+            ask(cluster, endpoint, partial(_join, url=url))
         except ClusterError:
             cluster.forget(name)
             raise
@@ -81,6 +77,14 @@ def replace(cluster: LocalCluster, name: str) -> Path:
 
     ask(cluster, serving(cluster), change)
     return cluster.begin_anew(name)
+
+
+def _join(stub: Any, pb: Any, url: str) -> None:
+    """Add a member that is reached there, unless one waits for its start: the answer to an earlier
+    call may have been lost."""
+    listed = stub.MemberList(pb.MemberListRequest())
+    if not any(url in member.peerURLs and not member.name for member in listed.members):
+        stub.MemberAdd(pb.MemberAddRequest(peerURLs=[url]))
 
 
 def _leave(stub: Any, pb: Any, url: str) -> None:

@@ -16,7 +16,8 @@ import pytest
 
 from cluster.etcd_cli import ETCD_VERSION
 from cluster.find import find_program
-from cluster.spec import free_ports
+from cluster.members import add, ask
+from cluster.spec import ClusterError, free_ports
 from cluster.supervisor import LocalCluster
 from tests.cluster.standin import free_base_port
 from tests.mqtt.processes import wait_until
@@ -243,6 +244,20 @@ def test_a_cluster_with_users_and_a_node_without_a_vote(tmp_path: Path, monkeypa
         assert all(map(cluster.is_ready, cluster.names))
     finally:
         racos("cluster", "down", where)
+
+
+def test_an_addition_whose_answer_was_lost_is_finished_by_the_next(monkeypatch) -> None:
+    def unanswered(*arguments):
+        ask(*arguments)
+        raise ClusterError("Socket closed")
+
+    with LocalCluster(1) as cluster:
+        monkeypatch.setattr("cluster.members.ask", unanswered)
+        with pytest.raises(ClusterError, match="Socket closed"):
+            add(cluster, 1, TIMEOUT)
+        monkeypatch.undo()
+        assert add(cluster, 1, TIMEOUT) == ["n2"]
+        assert len(etcdctl(cluster.endpoint("n1"), "member", "list").splitlines()) == 2
 
 
 def test_members_that_were_given_no_code_know_that_of_their_values(tmp_path: Path) -> None:
