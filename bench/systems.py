@@ -137,8 +137,9 @@ def filesystem_of(path: Path) -> str:
     """The type of the file system that holds a path, such as ext4."""
     best, kind = "", "unknown"
     resolved = str(path.resolve())
-    for line in Path("/proc/mounts").read_text().splitlines():
-        _, mount, fstype, *_ = line.split()
+    for line in os.fsdecode(Path("/proc/mounts").read_bytes()).rstrip("\n").split("\n"):
+        _, escaped, fstype, *_ = line.split(" ")
+        mount = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), escaped)
         inside = mount == "/" or resolved == mount or resolved.startswith(mount + "/")
         if inside and len(mount) >= len(best):
             best, kind = mount, fstype

@@ -121,7 +121,7 @@ class Process:
 def _stat(pid: int) -> tuple[str, int] | None:
     """(state letter, start time in ticks) of a process; None if there is none."""
     try:
-        text = Path(f"/proc/{pid}/stat").read_text()
+        text = Path(f"/proc/{pid}/stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         return None
     # The program's name stands in brackets and may hold anything; the fields come after the last.

@@ -559,7 +559,7 @@ class Index:
         text = f"{self.directory}: index {one_line(why)}"
         if for_good:
             with contextlib.suppress(OSError):
-                (self.directory / DAMAGED).write_text(text + "\n")
+                (self.directory / DAMAGED).write_text(text + "\n", "utf-8", "backslashreplace")
         self._damage = text  # last: another thread may end the process for it
 
 
@@ -653,7 +653,8 @@ def _lacks_space(error: Exception) -> bool:
 def _open(directory: Path, memtable_bytes: int) -> Rdict:
     damaged = directory / DAMAGED
     if damaged.exists():
-        raise ShelfError(damaged.read_text().strip() or f"{directory}: index is damaged")
+        note = damaged.read_text("utf-8", "replace").strip()
+        raise ShelfError(note or f"{directory}: index is damaged")
     # RocksDB would begin anew, and delete the files that it finds.
     current = directory / "CURRENT"
     if not current.exists() and any(directory.glob("*.sst")):

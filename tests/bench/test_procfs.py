@@ -86,3 +86,9 @@ def test_no_more_is_counted_than_the_device_got(monkeypatch, device, counted):
 def test_filesystem() -> None:
     assert filesystem_of(Path("/proc/self")) == "proc"
     assert filesystem_of(Path("/")) != "unknown"
+
+
+def test_mount_points_may_have_any_name(monkeypatch) -> None:
+    mounts = b"/dev/a / ext4 rw\n/dev/b /media/cl\xe9 vfat rw\n/dev/c /media/my\\040disk xfs rw\n"
+    monkeypatch.setattr(Path, "read_bytes", lambda _: mounts)
+    assert filesystem_of(Path("/media/my disk/data")) == "xfs"

@@ -131,3 +131,13 @@ def test_output_is_appended_to_the_log(log: Path) -> None:
 def test_a_missing_program_is_an_error(log: Path) -> None:
     with pytest.raises(FileNotFoundError):
         start(["/nowhere/etcd"], log)
+
+
+def test_a_program_may_have_any_name(log: Path) -> None:
+    """Such a one may have got the pid of a node. The kernel cuts names after 15 bytes."""
+    program = log.with_name("é" * 8)
+    program.symlink_to(sys.executable)
+    process = start([str(program), *SLEEPER[1:]], log)
+    assert process.state() is State.RUNNING
+    process.signal(signal.SIGKILL)
+    assert process.wait(WAIT)

@@ -601,3 +601,18 @@ def test_a_path_that_is_not_utf8_is_named_and_is_no_damage(tmp_path):
     with pytest.raises(ShelfError, match=r"cannot be opened: its path is not UTF-8$") as caught:
         open_index(tmp_path / os.fsdecode(b"d\xe9"))
     assert not means_damage(caught.value)
+
+
+def test_a_note_of_damage_counts_when_it_is_damaged_itself(tmp_path):
+    (tmp_path / "DAMAGED").write_bytes(b"index is dam\xe1ged\n")
+    with pytest.raises(ShelfError, match="index is dam"):
+        open_index(tmp_path)
+
+
+def test_damage_is_noted_whatever_its_text_has(tmp_path):
+    index = open_index(tmp_path)
+    with pytest.raises(ShelfError, match="in d"):
+        index.condemn("in " + os.fsdecode(b"d\xe9"))
+    index.close()
+    with pytest.raises(ShelfError, match="in d"):
+        open_index(tmp_path)
