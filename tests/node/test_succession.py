@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from racos.core.config import Config
+from racos.errors import NotForLearner
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.members.commands import MemberLeave
 from tests.node.cluster import Outcome
@@ -110,3 +111,76 @@ def test_no_lane_is_off_in_the_next_generation():
         first = driver.succession.kept.generations.newest.first
         assert driver.replica.configs.known == (Config(before.epoch + 1, first),)
         cluster.do(id_, Put(b"k", b"after"))
+
+
+def step_until(cluster, holds):
+    """Slower than `Growing.run`, in which a change is over before anybody has fallen behind."""
+    end = cluster.now + STEPS_MAX * 0.005
+    while not holds():
+        assert cluster.now < end, cluster.describe()
+        cluster.step()
+        cluster.now += 0.005
+
+
+@pytest.mark.parametrize("misses_the_end", [False, True])
+def test_a_member_without_memory_finds_out_anew_how_far_it_may_have_spoken(misses_the_end):
+    """Those who told it the first time knew nothing of the next generation."""
+    cluster = Growing(5)
+    cluster.found(1)
+    cluster.run(0.2)
+    cluster.crash(2)
+    cluster.wipe(2)
+    cluster.start(2)
+    step_until(cluster, lambda: cluster.driver(2).vow_file.written.upto >= 0)
+    if misses_the_end:
+        cluster.crash(2)
+    for id_ in (5, 4):
+        cluster.submit(1, MemberLeave(id_))
+    if misses_the_end:
+        assert cluster.run(15.0, lambda: cluster.driver(1).generation), cluster.describe()
+        cluster.start(2)
+    step_until(cluster, lambda: cluster.driver(2).vow_file.written.kept)
+    driver = cluster.driver(2)
+    assert driver.vow_file.written.upto > driver.succession.kept.generations.newest.first > 0
+
+
+def test_writes_that_wait_at_a_member_that_leaves_may_be_sent_to_another():
+    """After `request timed out` a client would not know whether they were applied."""
+    change, puts = Change(2, 1), {}
+    while not change.is_over():
+        if change.cluster.members[2].driver is not None:
+            key = b"left%d" % len(puts)
+            puts[key] = change.cluster.submit(2, Put(key, b"x"))
+        change.step()
+    assert {type(each.error) for each in puts.values() if each.error} == {NotForLearner}
+    for key, outcome in puts.items():
+        assert change.cluster.value(1, key) == (None if outcome.error else b"x")
+
+
+@pytest.mark.parametrize(("before", "after"), [(3, 5), (5, 3)])
+def test_the_next_generation_knows_the_others_and_waits_for_none_that_is_gone(before, after):
+    change = Change(before, after)
+    cluster = change.cluster
+    cluster.crash(2)
+    while not cluster.driver(1).generation:
+        change.step()
+    assert 3 in {hello.member_id for hello in cluster.driver(1).hellos.values()}
+    assert cluster.run(0.05, cluster.submit(1, Put(b"a", b"")).done)
+
+
+def test_watchers_of_a_member_that_was_not_proven_miss_nothing_of_the_last_generation():
+    cluster = Growing(5)
+    cluster.found(1)
+    cluster.do(1, Put(b"a", b""))
+    cluster.run(0.2)
+    cluster.crash(3)
+    for id_ in (1, 2, 4, 5):
+        cluster.driver(id_).proof.comparison._send = lambda *_: None
+    cluster.start(3)
+    untold = cluster.driver(3).untold
+    revision = cluster.do(1, Put(b"b", b"")).revision
+    for id_ in (5, 4):
+        cluster.submit(1, MemberLeave(id_))
+    step_until(cluster, lambda: cluster.driver(3).generation)
+    assert cluster.driver(3).untold == untold <= revision
+    assert cluster.run(5.0, lambda: cluster.driver(3).untold > revision)
