@@ -6,11 +6,12 @@ from collections.abc import Callable
 
 import pytest
 
-from racos.errors import NotForLearner, Unavailable
-from racos.mvcc.command import LeaseGrant, Put
+from racos.errors import NotForLearner, TooManyRequests, Unavailable
+from racos.mvcc.command import LeaseGrant, Put, Recode
 from racos.mvcc.members.commands import MemberLeave
 from racos.mvcc.store import Store
-from racos.node.growth.recoder import Recoder
+from racos.node.driver import Driver
+from racos.node.growth.recoder import SECONDS_MAX, Recoder
 from racos.node.log.catalog import Unreadable
 from tests.node.cluster import Outcome
 from tests.node.growing import Growing
@@ -232,6 +233,26 @@ def test_what_has_failed_is_tried_again_though_another_member_does_not_get_on(mo
     monkeypatch.setattr(Recoder, "begin", failing)
     assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
     assert cluster.run(3.0, lambda: cluster.driver(1).catalog.older_codes(-1, 30) == [last])
+
+
+@pytest.mark.parametrize(("is_refused", "seconds"), [(True, 3.0), (False, SECONDS_MAX + 3.0)])
+def test_a_batch_whose_command_is_refused_or_never_answered_is_tried_again(
+    monkeypatch, is_refused, seconds
+):
+    cluster, submit, lost = Growing(), Driver.submit, []
+    cluster.do(1, Put(b"k", b"x" * 100))
+
+    def losing(driver, command, reply):
+        if lost or not isinstance(command, Recode):
+            return submit(driver, command, reply)
+        lost.append(command)
+        return reply.set_exception(TooManyRequests()) if is_refused else None
+
+    monkeypatch.setattr(Driver, "submit", losing)
+    assert cluster.run(5.0, agreed(cluster, 1, cluster.add(1), cluster.add(1))), cluster.describe()
+    assert cluster.run(seconds, recoded(cluster)), cluster.describe()
+    assert lost
+    assert cluster.value(3, b"k") == b"x" * 100
 
 
 @pytest.mark.parametrize(

@@ -224,6 +224,17 @@ def test_a_lease_granted_anew_with_a_shorter_ttl_ends_by_the_shorter_one() -> No
     assert world.attempts() == [LeaseExpire(7, 2)]
 
 
+def test_a_short_lease_ends_in_time_behind_long_ones_and_many_that_went() -> None:
+    world = World()
+    world.grant(1, ttl=1000)
+    world.grant(2)
+    for id_ in range(3, 2 * STALE_ENTRIES_MAX):
+        world.grant(id_, ttl=1000)
+        world.store.apply(LeaseRevoke(id_))
+    world.tick(2.0 + COVER_SECONDS + 2 * TICK)
+    assert world.attempts() == [LeaseExpire(2, 2)]
+
+
 def test_the_heap_does_not_grow_with_leases_that_came_and_went() -> None:
     world = World()
     for id_ in range(1, 5000):

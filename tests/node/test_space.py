@@ -99,6 +99,18 @@ def test_a_segment_with_little_left_is_rewritten_at_the_rate_and_goes() -> None:
     site.check()
 
 
+def test_each_second_earns_its_bytes_once() -> None:
+    site, rate, seconds = filled(), 300, 4
+    for position in range(50):
+        if position % 5:
+            site.drop(position)
+    site.keeper.cleaner.limits = SPACE._replace(bytes_per_second=rate)
+    while not site.keeper.statistics().copied_bytes and site.now < 2 * PAST_GRACE:
+        site.clean(0)
+    site.clean(seconds)
+    assert 0 < site.keeper.statistics().copied_bytes <= rate * seconds
+
+
 def test_a_segment_that_is_half_needed_is_left_alone() -> None:
     site = filled()
     for position in range(50):
@@ -129,8 +141,9 @@ def test_history_is_kept_for_one_that_is_behind_up_to_a_limit() -> None:
         site.keeper.catalog.chunk(floor - 1, 120)
 
 
+@pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("what", ["state", "vote", "batch", "hold"])
-def test_a_segment_with_a_promise_about_an_open_slot_stays(what: str) -> None:
+def test_a_segment_with_a_promise_about_an_open_slot_stays(what: str, restarts: bool) -> None:
     site = Site()
     open_ = 999
     round_, lane = divmod(open_, TOTAL)
@@ -145,6 +158,8 @@ def test_a_segment_with_a_promise_about_an_open_slot_stays(what: str) -> None:
         site.sync()
         if position >= 2:
             site.drop(position - 1)
+    if restarts:
+        site.crash()
     site.clean(PAST_GRACE)
     assert site.log.segments[0] == 1
     found = site.crash()
@@ -163,6 +178,15 @@ def test_the_reservation_is_written_again_before_its_segment_goes() -> None:
         upto = [record.upto for record in found if isinstance(record, ReserveRecord)]
         assert max(upto) == 100
         site.clean(1.0)
+
+
+def test_a_start_finds_the_reservation_though_it_skips_segments_that_stay() -> None:
+    site = filled()
+    for _ in range(3):
+        site.clean(1.0)
+        found = site.crash()
+        assert site.log.segments[0] == 1 < site.keeper.retention.start
+        assert ReserveRecord(100) in found
 
 
 def test_nothing_goes_before_the_index_is_durable() -> None:
