@@ -19,6 +19,7 @@ from racos.storage.index import Index
 from racos.storage.staging import INDEX_FOLDER
 from tests.compat.endpoints import channel
 from tests.e2e.backups import etcdctl
+from tests.mqtt.processes import wait_until
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -132,3 +133,38 @@ def test_two_members_that_differ_stop_writes_until_the_third_decides(
         time.sleep(0.1)
     for name in cluster.names:
         assert etcdctl(f"--endpoints={cluster.endpoint(name)}", "get", "k7") == "k7\nright\n"
+
+
+def logged(cluster: LocalCluster, name: str, text: str) -> None:
+    wait_until(lambda: text in cluster.log_path(name).read_text(), f"{text} of {name}", PATIENCE)
+
+
+def test_a_third_that_needs_a_copy_gets_that_of_the_member_that_is_left_running() -> None:
+    flags = ("--corrupt-check-time=300ms", "--history-bytes=65536", "--segment-bytes=65536")
+    with LocalCluster(3, flags=flags) as cluster:
+        right = f"--endpoints={cluster.endpoint('n2')}"
+        cluster.stop("n3")
+        with channel(cluster.endpoint("n2")) as open_channel:
+            kv = KVStub(open_channel)
+            kv.Put(pb.PutRequest(key=b"k7", value=b"right"), timeout=PATIENCE)
+            for _ in range(300):
+                kv.Put(pb.PutRequest(key=b"filler", value=bytes(2000)), timeout=PATIENCE)
+        for name in ("n1", "n2"):
+            until(cluster, name, "racos_log_floor", 300)
+        cluster.stop("n1")
+        change(cluster, "n1", b"k7")
+        cluster.start("n1")
+        until(cluster, "n2", "racos_alarms", 1)
+        cluster.start("n3")
+        logged(cluster, "n3", "state.abandoned")
+        cluster.stop("n1")
+        logged(cluster, "n3", "state.taken")
+        cluster.wait_ready(names=["n2", "n3"])
+        for _ in range(20):  # longer than a member takes to raise the alarm again
+            etcdctl(right, "put", "a", "b")
+            time.sleep(0.06)
+        cluster.start("n1")
+        logged(cluster, "n1", "state.taken")
+        cluster.wait_ready()
+        for name in cluster.names:
+            assert etcdctl(f"--endpoints={cluster.endpoint(name)}", "get", "k7") == "k7\nright\n"

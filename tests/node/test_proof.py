@@ -143,6 +143,57 @@ def test_two_of_five_may_be_read_unless_they_differ(differ):
     assert is_proven(cluster) == [False] * 2
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("has_just_started", [False, True])
+def test_a_state_that_was_found_wrong_is_not_read_alone(has_just_started, monkeypatch):
+    cluster = filled()
+    cluster.run(1.0)
+    monkeypatch.setattr(Sender, "answer", lambda *_: None)
+    if has_just_started:
+        cluster.crash(0)
+        cluster.start(0)
+    spoil_state(cluster, 0)
+    cluster.submit(1, Put(b"a", b""))
+    cluster.run(5.0, lambda: cluster.driver(0).proof.comparison.right != 0)
+    cluster.run(0.5)
+    cluster.shelves[0].flush()
+    for lane in range(3):
+        cluster.crash(lane)
+    driver = cluster.start(0)
+    cluster.run(2.5)
+    assert cluster.value(0, b"odd") == b"0"
+    assert not driver.proof.is_readable(cluster.now)
+
+
+def test_who_waits_for_a_state_that_is_found_wrong_is_sent_away_at_once():
+    cluster = filled()
+    cluster.paused |= {1, 2}
+    read, write = cluster.barrier(0), cluster.submit(0, Put(b"a", b""))
+    cluster.run(0.05)
+    assert [read.done(), write.done()] == [False, False]
+    cluster.driver(0).proof.comparison.condemn(0b110, "as the others say")
+    cluster.run(0.05)
+    assert [type(read.error), type(write.error)] == [RequestTimedOut] * 2
+
+
+def test_what_a_member_said_before_it_went_proves_nothing():
+    """It may have come back with another state."""
+    cluster = filled(5)
+    for lane in range(5):
+        cluster.crash(lane)
+    cluster.start(0)
+    cluster.start(1)
+    cluster.run(0.5)
+    cluster.crash(1)
+    cluster.start(1).proof.comparison._send = lambda *_: None
+    cluster.start(2)
+    cluster.run(0.5)
+    assert not cluster.driver(0).proof.proven
+    cluster.start(3)
+    cluster.run(0.5)
+    assert cluster.driver(0).proof.proven
+
+
 def test_a_record_that_changed_at_rest_is_found_and_the_state_replaced():
     cluster = filled()
     cluster.crash(1)
@@ -235,6 +286,106 @@ def test_two_that_differ_are_told_apart_by_the_third():
     assert cluster.installed == [1]
     assert [cluster.driver(lane).proof.comparison.undecided for lane in range(3)] == [False] * 3
     assert sums(cluster) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("total", [3, 5])
+def test_a_majority_that_agrees_ends_the_doubt_though_the_odd_one_stays_away(total):
+    """Else the alarm CORRUPT would come back each time that another member has ended it."""
+    cluster, away = filled(total), range(total // 2)
+    for lane in away:
+        cluster.crash(lane)
+    spoil_state(cluster, total - 1)
+    cluster.do(total - 1, Put(b"a", b""))
+    cluster.run(3.0)
+    assert cluster.driver(total - 2).proof.comparison.undecided
+    cluster.crash(total - 1)
+    cluster.run(3.0)
+    assert cluster.driver(total - 2).proof.comparison.undecided
+    cluster.start(0)
+    cluster.run(3.0)
+    assert not any(cluster.driver(lane).proof.comparison.undecided for lane in cluster.alive())
+
+
+def with_one_far_behind(lane: int) -> Cluster:
+    """It is down, and the others have forgotten the history that it lacks."""
+    cluster = filled(space=Space(history_bytes=20_000), segment_bytes=10_000)
+    cluster.crash(lane)
+    for number in range(200):
+        cluster.do((lane + 1) % 3, Put(b"later", b"%060d" % number))
+    cluster.run(2.0)
+    return cluster
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seconds", [0.0, 6.0], ids=["while they ask", "later"])
+@pytest.mark.parametrize("odd", [1, 2])
+def test_a_copy_does_not_decide_between_two_that_differ(odd, seconds):
+    """Whose state it had taken would be right. So the operator decides, by stopping the other."""
+    cluster = with_one_far_behind(0)
+    spoil_state(cluster, odd)
+    cluster.do(1, Put(b"a", b""))
+    cluster.run(3.0, lambda: cluster.driver(1).proof.comparison.is_disputed)
+    cluster.run(seconds)
+    cluster.start(0)
+    cluster.run(12.0)
+    assert cluster.installed == []
+    assert [cluster.driver(lane).proof.comparison.undecided for lane in (1, 2)] == [True] * 2
+    cluster.crash(odd)
+    cluster.run(12.0, lambda: bool(cluster.installed))
+    cluster.start(odd)
+    cluster.run(12.0, lambda: odd in cluster.installed)
+    assert [cluster.value(lane, b"odd") for lane in range(3)] == [None] * 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("odd", [1, 2])
+def test_a_state_that_is_known_to_be_wrong_is_given_to_nobody(odd):
+    """With a copy of it, it would outvote the right one."""
+    cluster = with_one_far_behind(0)
+    spoil_state(cluster, odd)
+    cluster.driver(odd).keeper.receiver._stage = None  # as without room for another state
+    cluster.driver(odd).proof.comparison.condemn(0b111 ^ 1 << odd, "as the others had said")
+    cluster.driver(3 - odd).proof.comparison.wrong = 1 << odd
+    cluster.do(3 - odd, Put(b"a", b""))
+    cluster.start(0)
+    cluster.run(15.0)
+    assert cluster.installed == [0]
+    assert [cluster.value(lane, b"odd") for lane in (0, 3 - odd)] == [None] * 2
+
+
+@pytest.mark.slow
+def test_who_knows_that_it_is_wrong_gets_the_state_of_one_that_does_not(monkeypatch):
+    cluster = filled()
+    with monkeypatch.context() as patch:
+        patch.setattr(Sender, "answer", lambda *_: None)
+        spoil_state(cluster, 1)
+        cluster.run(5.0, lambda: cluster.driver(1).proof.comparison.right != 0)
+        cluster.crash(0)
+        cluster.crash(2)
+        cluster.start(2)
+        cluster.run(1.0)
+        assert cluster.driver(2).proof.comparison.undecided
+    cluster.run(12.0, lambda: is_proven(cluster) == [True] * 2)
+    assert cluster.installed == [1]
+    assert is_proven(cluster) == [True] * 2
+
+
+@pytest.mark.slow
+def test_two_wrong_ones_of_five_are_both_named_and_replaced(monkeypatch):
+    cluster = filled(5)
+    with monkeypatch.context() as patch:
+        patch.setattr(Sender, "answer", lambda *_: None)
+        for lane in (3, 4):
+            spoil_state(cluster, lane)
+            cluster.run(2.5)
+        for _ in range(10):
+            cluster.run(0.03)
+            assert cluster.driver(0).proof.comparison.wrong_lanes == 0b11000
+    cluster.run(6.0)
+    assert sorted(cluster.installed) == [3, 4]
+    assert sums(cluster) == 1
+    assert {cluster.driver(lane).proof.comparison.wrong_lanes for lane in range(5)} == {0}
 
 
 def test_a_member_alone_stops_with_a_clear_line():

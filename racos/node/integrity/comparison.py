@@ -74,6 +74,7 @@ class Comparison:
         "_report",
         "_revision",
         "_send",
+        "_undecided_at",
         "_upto",
         "_votes",
         "mute",
@@ -113,6 +114,7 @@ class Comparison:
         self.right = 0  # lanes that agree with each other and not with this one: it is wrong
         self.wrong = 0  # lanes outside a majority that agrees
         self.undecided = False  # members differ, and no majority agrees
+        self._undecided_at = 0  # below this position; to agree on an earlier state says nothing
 
     def statistics(self) -> ComparisonStatistics:
         return ComparisonStatistics(self._compared, self._differed, self._revision)
@@ -126,6 +128,17 @@ class Comparison:
     def is_disputed(self) -> bool:
         """Whether anything speaks against this state."""
         return bool(self._differ or self.right)
+
+    @property
+    def withheld(self) -> int:
+        """Peers that get no copy of this state: it would agree, and could outvote a right one.
+
+        Where two differ and no majority has spoken, the other one may still have it: if that asks,
+        it has heard from a majority that it is wrong.
+        """
+        if self.right:
+            return -1
+        return ~self._differ if self._differ and (self.undecided or self._inquiry) else 0
 
     # -- what comes --------------------------------------------------------------------------------
 
@@ -215,11 +228,14 @@ class Comparison:
             self._agree |= 1 << peer
             self._differ &= ~(1 << peer)
             self.wrong &= ~(1 << peer)
-            return
-        self._differed += 1
-        self._agree &= ~(1 << peer)
-        self._differ |= 1 << peer
-        if self._inquiry is None and not (self.right or self.wrong >> peer & 1):
+            # There may be a majority now, though the one that differed is gone.
+            is_open = self.undecided and sample.position >= self._undecided_at
+        else:
+            self._differed += 1
+            self._agree &= ~(1 << peer)
+            self._differ |= 1 << peer
+            is_open = not self.wrong >> peer & 1
+        if is_open and self._inquiry is None and not self.right:
             self._inquiry = _Inquiry(sample.position, self._me, own, now)
             self._inquiry.said[peer] = said
             self._asked_at = -1.0  # the others at once
@@ -261,7 +277,7 @@ class Comparison:
         if not majorities:
             if not self.undecided:
                 self._report(f"state.differs {text}; no majority agrees")
-            self.undecided = True
+            self.undecided, self._undecided_at = True, inquiry.position
             return
         self.undecided = False
         majority = majorities.pop()

@@ -90,6 +90,9 @@ class Proof:
                 self._show()
             else:
                 self._hide()
+        elif comparison.right and self._was_proven:  # found wrong before this life had proven it
+            self._note()
+        self._keeper.sender.withheld = comparison.withheld
         receiver = self._keeper.receiver
         if (peer := receiver.next_of(bits(comparison.right & connected))) is not None:
             receiver.replace(peer, self._applier.position)

@@ -93,6 +93,7 @@ class Sender:
         "now",
         "part_bytes",
         "sent_bytes",
+        "withheld",
     )
 
     def __init__(self, common: Common, catalog: Catalog, part_bytes: int) -> None:
@@ -106,6 +107,7 @@ class Sender:
             partial(Prefetch, common, catalog.reading)
         )
         self._rests_until = 0.0
+        self.withheld = 0  # peers that get nothing, as the state may be wrong
         self.is_stuck = False  # this replica cannot apply what comes next, maybe for good
         self.now = 0.0
         self.sent_bytes = 0
@@ -117,9 +119,11 @@ class Sender:
 
     def answer(self, peer: int, request: StateRequest, frontier: int) -> StateChunk | None:
         """The next part for this peer; None if it has to ask again later: too many are served, a
-        batch below the `frontier` is not applied yet, and the state is in the middle of it, or the
-        part is still on the disk.
+        batch below the `frontier` is not applied yet, and the state is in the middle of it, the
+        part is still on the disk, or the state may be wrong.
         """
+        if self.withheld >> peer & 1:
+            return None
         session = self._sessions.get(peer)
         if not request.after and (session is None or session.number != request.number):
             self.end(peer)
