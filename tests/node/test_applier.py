@@ -11,6 +11,7 @@ from racos.mvcc.command import (
     AlarmKind,
     AlarmSwitch,
     CodedValue,
+    Compact,
     Compare,
     CompareResult,
     CompareTarget,
@@ -125,3 +126,12 @@ def test_answers_stay_in_line_when_a_command_has_to_wait(
     txn = TxnResult(5, True, (PutResult(5, None),))
     answers = [PutResult(3, None), PutResult(4, None), txn, PutResult(6, None)]
     assert [reply.found for reply in replies] == [[answer] for answer in answers]
+
+
+def test_watchers_hear_of_revisions_before_a_compaction_takes_their_history() -> None:
+    store, told = Store(), []
+    applier = Applier(store, None, lambda *span: told.append((*span, store.compact_revision)))
+    applier.add(0, [Put(b"a", b"1"), Put(b"a", b"2"), Compact(3)], None)
+    applier.run()
+    applier.run()
+    assert told == [(2, 3, -1), (4, 3, 3)]

@@ -153,6 +153,22 @@ def test_nothing_is_pruned_while_one_replica_lacks_fragments() -> None:
     assert is_clean(cluster)
 
 
+def test_surplus_that_a_start_finds_in_the_index_goes_too() -> None:
+    cluster = Cluster(3, 1, 2, segment_bytes=20_000)
+    cluster.crash(1)
+    write(cluster, 0, WRITES)
+    cluster.run(1.0)
+    for lane in (0, 2):
+        cluster.shelves[lane].flush()
+        cluster.crash(lane)
+        cluster.start(lane)
+    cluster.start(1)
+    cluster.run(3.0, lambda: caught_up(cluster) and is_clean(cluster))
+    for lane in (0, 2):
+        catalog = cluster.driver(lane).catalog
+        assert {catalog.held(position) for position in coded(cluster, lane)} == {1 << lane}
+
+
 def test_after_the_power_loss_of_all_pruning_waits_for_everyone_again() -> None:
     cluster = with_one_behind((3, 1, 2))
     cluster.run(3.0, lambda: caught_up(cluster) and is_clean(cluster))
