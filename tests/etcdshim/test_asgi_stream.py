@@ -100,13 +100,19 @@ async def test_bad_request_ends_the_stream_after_the_good_ones(client: Client) -
     assert details.startswith("grpc: failed to unmarshal the received message: ")
 
 
-async def test_request_size_limit(client: Client) -> None:
-    call = client.stream("EchoStream")()
-    await soon(call.write(BytesValue(value=bytes(LIMITS.max_request_bytes))))
-    with pytest.raises(grpc.aio.AioRpcError):
-        await soon(call.read())
-    code, _details = await status(call)
-    assert code == grpc.StatusCode.RESOURCE_EXHAUSTED
+async def test_request_size_limit(server: str, service: Service) -> None:
+    """One frame for hypercorn, which resets a stream if more comes behind the answer."""
+    limit = LIMITS.max_request_bytes if server == "own" else 1000
+    app = make_app(service, replace(LIMITS, max_request_bytes=limit))
+    async with running(server, app) as address:
+        client = Client(address)
+        call = client.stream("EchoStream")()
+        await soon(call.write(BytesValue(value=bytes(limit))))
+        with pytest.raises(grpc.aio.AioRpcError):
+            await soon(call.read())
+        code, _details = await status(call)
+        assert code == grpc.StatusCode.RESOURCE_EXHAUSTED
+        await client.channel.close(None)
 
 
 async def test_deadline(client: Client, service: Service) -> None:
