@@ -19,7 +19,7 @@ from racos.storage.index import Index
 from racos.storage.staging import INDEX_FOLDER
 from tests.compat.endpoints import channel
 from tests.e2e.backups import etcdctl
-from tests.mqtt.processes import wait_until
+from tests.e2e.test_origin import logged
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -133,10 +133,6 @@ def test_two_members_that_differ_stop_writes_until_the_third_decides(
         time.sleep(0.1)
     for name in cluster.names:
         assert etcdctl(f"--endpoints={cluster.endpoint(name)}", "get", "k7") == "k7\nright\n"
-
-
-def logged(cluster: LocalCluster, name: str, text: str) -> None:
-    wait_until(lambda: text in cluster.log_path(name).read_text(), f"{text} of {name}", PATIENCE)
 
 
 def test_a_third_that_needs_a_copy_gets_that_of_the_member_that_is_left_running() -> None:
