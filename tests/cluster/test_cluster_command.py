@@ -260,6 +260,15 @@ def test_an_addition_whose_answer_was_lost_is_finished_by_the_next(monkeypatch) 
         assert len(etcdctl(cluster.endpoint("n1"), "member", "list").splitlines()) == 2
 
 
+def test_a_member_that_has_run_is_not_taken_for_such_an_addition(monkeypatch) -> None:
+    with LocalCluster(1) as cluster:
+        taken = cluster.peer_url("n1")
+        monkeypatch.setattr(cluster, "peer_url", lambda _name: taken)
+        with pytest.raises(ClusterError, match="already exist"):
+            add(cluster, 1, 1.0)
+        assert cluster.names == ("n1",)
+
+
 def test_members_that_were_given_no_code_know_that_of_their_values(tmp_path: Path) -> None:
     value = tmp_path / "value"
     value.write_text("0123456789" * 10_000)
