@@ -96,12 +96,17 @@ class DirectoryLock:
     keeps systemd-tmpfiles from removing what is old.
     """
 
+    _held: ExitStack
+
     def __init__(self, directory: str | os.PathLike[str]) -> None:
         """Make the directory (mode 0700) if it is missing, and lock it. IdentityError if taken."""
         try:
-            # An earlier process may have ended between a rename and its sync.
-            OsDisk(directory).sync_directory()
+            disk = OsDisk(directory)
             self._take(directory, os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX)
+            with self._held as held:
+                # An earlier process may have ended between a rename and its sync.
+                disk.sync_directory()
+                self._held = held.pop_all()
         except OSError as error:
             raise IdentityError(f"data directory {directory}: {error.strerror}") from None
 

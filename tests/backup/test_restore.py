@@ -48,7 +48,7 @@ from racos.node.settings.config import NodeConfig, parse
 from racos.node.settings.identity import identify
 from racos.pb import backup_pb2 as pb
 from racos.storage.disk import OsDisk
-from racos.storage.identity import IdentityError, read_identity
+from racos.storage.identity import LOCK_NAME, IdentityError, read_identity
 from racos.storage.log import Log
 from racos.storage.vow import read_vow
 from tests.backup.files import backup, save, sealed, settle, written
@@ -271,10 +271,11 @@ def test_a_restore_that_was_killed_is_done_again(path, store, tmp_path, monkeypa
         patched.setattr(OsDisk, "sync_directory", sync)
         restored(path, config_of("n1", target))
     empty, *left = left
-    assert not any(empty.iterdir())
+    assert [each.name for each in empty.iterdir()] == [LOCK_NAME]
+    restored(path, config_of("n1", empty))
     assert [is_unfinished(each) for each in left] == [True] * (len(left) - 1) + [False]
     assert (left[-2] / LOG_FOLDER).exists()
-    for directory in left:
+    for directory in (empty, *left):
         config = config_of("n1", directory)
         if is_unfinished(directory):
             restored(path, config)

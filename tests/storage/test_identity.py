@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from racos.storage.disk import OsFile
+from racos.storage.disk import OsDisk, OsFile
 from racos.storage.identity import (
     DirectoryLock,
     Identity,
@@ -225,3 +225,16 @@ def test_what_a_killed_process_has_renamed_is_durable_before_it_is_used(tmp_path
 def test_every_directory_that_is_made_on_the_way_is_durable(tmp_path, synced):
     with DirectoryLock(tmp_path / "a" / "b" / "c"):
         assert synced >= {tmp_path.resolve() / below for below in ("", "a", "a/b")}
+
+
+def test_the_sync_comes_when_no_other_process_can_rename_any_more(tmp_path, monkeypatch):
+    def sync(_disk):
+        with pytest.raises(IdentityError, match="in use"):
+            DirectoryLock.shared(tmp_path)
+        raise OSError(errno.EIO, "Input/output error")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(OsDisk, "sync_directory", sync)
+        with pytest.raises(IdentityError, match="Input/output error"):
+            DirectoryLock(tmp_path)
+    DirectoryLock(tmp_path).close()
