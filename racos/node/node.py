@@ -16,7 +16,7 @@ import logging
 import secrets
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -187,9 +187,13 @@ class Node:
                 raise IdentityError(str(MemberRemoved()))
             self._alarm_keeper = self._make_alarm_keeper()
         except BaseException:
-            self._data.close_index()
-            self._lock.close()
+            self._release(has_failed=True)
             raise
+
+    def _release(self, *, has_failed: bool) -> None:
+        """The data directory. What fails on a failing disk now must not hide what failed first."""
+        with self._lock, suppress(ShelfError) if has_failed else nullcontext():
+            self._data.close_index()
 
     def _make_mesh(self, tls: Credentials | None) -> Mesh:
         identity = self.identity
@@ -310,14 +314,13 @@ class Node:
         self._on_timer()
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, failure: type[BaseException] | None, *_: object) -> None:
         self.stop()
         await self.mesh.close()
         self._guides.close()
         self.flusher.close()
         self._reader.close()
-        self._data.close_index()
-        self._lock.close()
+        self._release(has_failed=failure is not None)
 
     def stop(self) -> None:
         """Answer everything that waits with `server stopped` and take nothing more."""

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+import errno
 import random
 import shutil
 from pathlib import Path
 
 import pytest
 
+from cluster.spec import lay_out
 from racos.core.engine import QUEUE
 from racos.errors import ShelfError, ShelfFull
 from racos.node.disk.datadir import ASIDE_MAX, LOG_FOLDER, DataDir, aside, set_aside
-from racos.node.settings.config import NodeConfig
+from racos.node.node import Node
+from racos.node.settings.config import NodeConfig, parse
 from racos.node.settings.identity import identify
 from racos.storage.ballast import BALLAST_NAME
 from racos.storage.copy_mark import is_marked_copy, mark_copy
 from racos.storage.disk import OsDisk
+from racos.storage.identity import DirectoryLock
 from racos.storage.index import DAMAGED
 from racos.storage.log import Damaged, LogError
 from racos.storage.memdisk import MemDisk
@@ -417,3 +421,28 @@ def test_a_start_warns_of_a_mounted_log(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(Path, "is_mount", lambda path: path.name == LOG_FOLDER)
     started(datadir(tmp_path))
     assert f"files.elsewhere {tmp_path / LOG_FOLDER} is a mount point" in caplog.text
+
+
+def test_an_index_that_cannot_be_closed_does_not_hide_why_a_start_failed(tmp_path):
+    data = datadir(tmp_path / "d")
+    data.open()
+    (tmp_path / "d" / "index").rename(tmp_path / "moved")
+    with pytest.raises(ShelfError, match=r"^slots are missing; .*index cannot be closed"):
+        data.mend(Damaged("slots are missing"))
+    assert not aside(tmp_path / "d")
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+async def test_nor_why_a_node_ends_and_the_directory_is_free(tmp_path, monkeypatch, has_started):
+    def fail(*_):
+        (tmp_path / "d" / "index").rename(tmp_path / "moved")
+        raise OSError(errno.EIO, "the first error")
+
+    if not has_started:
+        monkeypatch.setattr(DataDir, "note_started", fail)
+    spec = lay_out(1, system="racos", client_port=0)
+    config = parse(spec.node_flags(spec.nodes[0], tmp_path / "d"), {})
+    with pytest.raises(OSError, match="the first error"):
+        async with Node(config, identify(config), pytest.fail):
+            fail()
+    DirectoryLock(tmp_path / "d").close()

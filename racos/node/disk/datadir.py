@@ -170,7 +170,10 @@ class DataDir:
         """What `open`, or a start on what it gave, failed with: make the next try worth it, or
         raise it again."""
         is_whole = self._log is not None and self._log.is_whole
-        self.close()
+        try:
+            self.close()
+        except ShelfError as second:  # a disk that fails is no place to move things on
+            raise ShelfError(f"{error}; {second}") from None
         if isinstance(error, ShelfFull):
             raise error
         if is_in_use(error):  # whoever that is may be writing to the log, too
@@ -225,8 +228,8 @@ class DataDir:
             self.inspection.close()
             self.inspection = None
         if self.index is not None:
-            self.index.close()
-            self.index = None
+            index, self.index = self.index, None
+            index.close()
 
     def install(self) -> Index:
         """Close everything, and open it with the staged index in the present one's place."""
