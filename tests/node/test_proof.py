@@ -317,6 +317,9 @@ def with_one_far_behind(lane: int) -> Cluster:
     return cluster
 
 
+WITHHELD = "state.withheld to_lane=0: it may be wrong, and a copy could outvote the right one"
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.0, 6.0], ids=["while they ask", "later"])
 @pytest.mark.parametrize("odd", [1, 2])
@@ -331,6 +334,7 @@ def test_a_copy_does_not_decide_between_two_that_differ(odd, seconds):
     cluster.run(12.0)
     assert cluster.installed == []
     assert [cluster.driver(lane).proof.comparison.undecided for lane in (1, 2)] == [True] * 2
+    assert [each for each in cluster.reports if "withheld" in each] == [WITHHELD] * 2
     cluster.crash(odd)
     cluster.run(12.0, lambda: bool(cluster.installed))
     cluster.start(odd)

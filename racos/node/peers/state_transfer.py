@@ -85,6 +85,7 @@ class Sender:
         "_catalog",
         "_log",
         "_prefetches",
+        "_refused",
         "_report",
         "_rests_until",
         "_sessions",
@@ -108,6 +109,7 @@ class Sender:
         )
         self._rests_until = 0.0
         self.withheld = 0  # peers that get nothing, as the state may be wrong
+        self._refused = 0  # those of them that have asked, and are named in the log
         self.is_stuck = False  # this replica cannot apply what comes next, maybe for good
         self.now = 0.0
         self.sent_bytes = 0
@@ -122,7 +124,7 @@ class Sender:
         batch below the `frontier` is not applied yet, and the state is in the middle of it, the
         part is still on the disk, or the state may be wrong.
         """
-        if self.withheld >> peer & 1:
+        if self._withholds(peer):
             return None
         session = self._sessions.get(peer)
         if not request.after and (session is None or session.number != request.number):
@@ -149,6 +151,15 @@ class Sender:
             long, chunk = None, found
         self._sessions[peer] = session._replace(heard_at=self.now, is_sent=chunk.last, long=long)
         return chunk
+
+    def _withholds(self, peer: int) -> bool:
+        """The peer only sees that no answer comes: the reason is logged here, once."""
+        self._refused &= self.withheld
+        if (self.withheld & ~self._refused) >> peer & 1:
+            self._refused |= 1 << peer
+            why = "it may be wrong, and a copy could outvote the right one"
+            self._report(f"state.withheld to_lane={peer}: {why}")
+        return bool(self._refused >> peer & 1)
 
     def _has_place(self) -> bool:
         """For one more; who has been sent everything makes place, even if it has not come yet."""
