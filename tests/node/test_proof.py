@@ -10,6 +10,7 @@ from racos.errors import RequestTimedOut, ShelfError
 from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.encoding import LIVE, decode_record, encode_record
 from racos.mvcc.shelf import MemoryShelf
+from racos.node.integrity import index_check
 from racos.node.log.cleaner import Space
 from racos.node.peers.state_transfer import Sender
 from racos.node.peers.wire import Hello
@@ -229,6 +230,31 @@ def test_a_record_that_changes_while_it_runs_is_found():
     assert cluster.installed == [2]
     cluster.run(0.5)
     assert cluster.value(2, b"7") == b"47"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_right_again", [False, True], ids=["for good", "misread"])
+def test_a_restart_does_not_show_an_index_that_was_found_wrong(is_right_again, monkeypatch):
+    """Its sums agree with those of the others: only reading all of it again tells."""
+    cluster = filled()
+    right = cluster.shelves[1].get(LIVE + b"7")
+    monkeypatch.setattr(Sender, "answer", lambda *_: None)
+    spoil(cluster.shelves[1])
+    cluster.run(10.0, lambda: bool(told(cluster, "state.wrong")))
+    cluster.run(0.5)
+    if is_right_again:
+        cluster.shelves[1].put(LIVE + b"7", right)
+        cluster.shelves[1].commit()
+    cluster.shelves[1].flush()
+    cluster.crash(1)
+    monkeypatch.setattr(index_check, "FIRST_ENTRIES", 1)
+    proof = cluster.start(1).proof
+    cluster.run(3.0, lambda: proof.is_readable(cluster.now) or proof.rereading.passes > 0)
+    assert proof.rereading.passes == 1
+    assert len(told(cluster, "state.suspect")) == 1
+    cluster.run(2.5)
+    assert proof.is_readable(cluster.now) == is_right_again
+    assert len(told(cluster, "state.wrong")) == 2 - is_right_again
 
 
 @pytest.mark.parametrize(("total", "odd"), [(3, 0), (3, 2), (5, 3)])

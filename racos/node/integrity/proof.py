@@ -18,6 +18,8 @@ from racos.node.log.keeper import Keeper
 from racos.node.requests.applier import Applier
 
 ALONE_SECONDS = 2.0  # then a state proven in an earlier life may be read, if too few can be asked
+# Noted of an index that did not add up. The others agree with its sums, and cannot tell.
+_SUSPECT = b"?"
 
 
 class Proof:
@@ -29,6 +31,7 @@ class Proof:
         "_begun_at",
         "_hide",
         "_is_only_voter",
+        "_is_suspect",
         "_keeper",
         "_shelf",
         "_show",
@@ -59,11 +62,14 @@ class Proof:
         self._hide = hide
         self._show = show
         self._begun_at = now
-        self._was_proven = shelf.get(PROVEN) is not None
-        is_news = not self._was_proven and applier.position > 0
+        noted = shelf.get(PROVEN)
+        self._was_proven, self._is_suspect = noted == b"", noted == _SUSPECT
+        if self._is_suspect:
+            common.report("state.suspect: it was found wrong, and is not shown until it adds up")
+        is_news = noted is None and applier.position > 0
         self.comparison = Comparison(common, applier.notes, upto, comparing, is_news)
         self.rereading = Rereading(shelf, comparing.every, now, common.clock)
-        self.proven = self.comparison.proven  # read for every request
+        self.proven = self.comparison.proven and not self._is_suspect  # read for every request
 
     def is_readable(self, now: float) -> bool:
         """Whether a read that may be out of date can be answered. With too few others to ask it
@@ -77,14 +83,11 @@ class Proof:
         """ShelfError if the state is wrong and there are no others to take one from."""
         comparison = self.comparison
         self._applier.note_again()
-        if not comparison.right and not self.rereading.tick(now):
-            why = "the index does not add up to what was written to it"
-            if self._is_only_voter:
-                self._shelf.condemn(why)
-            comparison.condemn(~comparison.wrong & (1 << self._total) - 1, why)
+        if not comparison.right:
+            self._reread(now)
         comparison.tick(now, connected)
-        if comparison.proven != self.proven:
-            self.proven = comparison.proven
+        if (comparison.proven and not self._is_suspect) != self.proven:
+            self.proven = not self.proven
             self._note()
             if self.proven:
                 self._show()
@@ -97,17 +100,30 @@ class Proof:
         if (peer := receiver.next_of(bits(comparison.right & connected))) is not None:
             receiver.replace(peer, self._applier.position)
 
+    def _reread(self, now: float) -> None:
+        if self.rereading.tick(now):
+            self._is_suspect &= not self.rereading.passes
+            return
+        why = "the index does not add up to what was written to it"
+        if self._is_only_voter:
+            self._shelf.condemn(why)
+        self.comparison.condemn(~self.comparison.wrong & (1 << self._total) - 1, why)
+        self._is_suspect = True
+        self._note()
+
     def trust(self, other: Proof) -> None:
         """The same state, as another one has judged it."""
         self.proven = self.comparison.proven = other.proven
 
     def _note(self) -> None:
         """For the next start."""
-        if self.proven:
+        if self._is_suspect:
+            self._shelf.put(PROVEN, _SUSPECT)
+        elif self.proven:
             self._shelf.put(PROVEN, b"")
         else:
             self._shelf.delete(PROVEN)
-            self._was_proven = False
+        self._was_proven &= self.proven and not self._is_suspect
         self._keeper.catalog.dirty = True
 
     def close(self) -> None:

@@ -23,7 +23,7 @@ from racos.storage.log import Damaged, LogError
 
 APPLIED: Final = b"a"  # key of the applied position
 CONFIGS: Final = b"c"  # key of the configuration epochs
-PROVEN: Final = b"p"  # is there if the state was once proven here (racos.node.integrity.comparison)
+PROVEN: Final = b"p"  # key of what was found out about this state (racos.node.integrity.proof)
 
 COMPACT_VERSIONS = 400  # looked at in one tick, in about 2 ms; more beside many writes
 # Where nobody writes, as when the quota is used up: `etcdctl compact --physical` waits only 5 s.
