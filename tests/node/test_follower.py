@@ -6,6 +6,8 @@ import pytest
 from racos.core.messages import Beat
 from racos.mvcc.command import LeaseGrant, Put
 from racos.node.driver import Driver
+from racos.node.integrity.index_check import Rereading
+from racos.node.peers.state_transfer import Receiver
 from tests.node.test_proof import spoil, spoil_state, told
 from tests.node.test_relay import with_one_more
 
@@ -115,3 +117,20 @@ def test_its_signs_of_life_wake_no_voter_unless_it_has_moved_on(monkeypatch):
         cluster.driver(spare).tell(0, Beat(0, frontier, 0, 0, back=False))
         cluster.step()
         assert wakes[-1] == is_news
+
+
+@pytest.mark.slow
+def test_a_change_of_the_voters_does_not_show_an_index_that_was_found_wrong(monkeypatch):
+    cluster, _ = with_one_more(3)
+    cluster.do(1, Put(b"a", b"right"))
+    cluster.run(1.0)
+    with monkeypatch.context() as patch:
+        patch.setattr(Receiver, "replace", lambda *_: None)
+        spoil(cluster.members[2].shelf, b"a")
+        assert cluster.run(10.0, lambda: told(cluster, "does not add up"))
+        patch.setattr(Rereading, "tick", lambda *_: True)  # as if the index were large
+        cluster.add(1)
+        assert cluster.run(10.0, lambda: cluster.driver(2).generation)
+        assert not cluster.run(2.5, lambda: cluster.driver(2).proof.is_readable(cluster.now))
+    assert cluster.run(10.0, lambda: cluster.driver(2).proof.proven)
+    assert cluster.value(2, b"a") == b"right"
