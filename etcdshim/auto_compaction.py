@@ -11,6 +11,7 @@ import asyncio
 import logging
 from collections import deque
 from contextlib import suppress
+from math import ceil
 from typing import Protocol
 
 from etcdshim.backend import Backend
@@ -47,9 +48,9 @@ class ByTime:
     def __init__(self, period: float, now: float, revision: int) -> None:
         self._pace = min(period, HOUR)
         self.every = max(self._pace / SAMPLES, LOOK_SECONDS_MIN)
-        # One for each look of the last period.
-        self._revisions = deque([revision], maxlen=max(round(period / self.every), 1))
-        self._wait = period  # the first time, until there is something old enough
+        looks = max(ceil(round(period / self.every, 6)), 1)  # they cover the period, or a bit more
+        self._revisions = deque([revision], maxlen=looks)
+        self._wait = looks * self.every  # the first time, until there is something old enough
         self._done_at = now
         self._compacted = 0
 

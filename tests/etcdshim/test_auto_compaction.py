@@ -14,7 +14,7 @@ from racos.errors import RequestTimedOut
 from racos.mvcc.command import Compact, Put
 
 
-@pytest.mark.parametrize("period", [60.0, HOUR, 8 * HOUR])
+@pytest.mark.parametrize("period", [7.0, 60.0, HOUR, HOUR + 100, 80 * 60.0, 100 * 60.0, 8 * HOUR])
 def test_by_time_the_changes_of_the_last_period_stay(period: float) -> None:
     """The revision grows by one each second."""
     schedule, compactions = ByTime(period, now=0.0, revision=0), []
