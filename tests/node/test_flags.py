@@ -224,6 +224,11 @@ class TestAutomaticCompaction:
             assert retention in refusal(f"--auto-compaction-retention={retention}")
         assert "5m" in refusal("--auto-compaction-mode=revision --auto-compaction-retention=5m")
 
+    @pytest.mark.parametrize("text", ["9" * 30, "9" * 400, "9" * 400 + "h"], ids=len)
+    def test_more_than_can_be_counted_is_292_years(self, text: str) -> None:
+        seconds = read(f"--auto-compaction-retention={text}").compact_after_seconds
+        assert seconds // (365 * 86400) == 292
+
 
 class TestFlagsWithoutEffect:
     @pytest.mark.parametrize(

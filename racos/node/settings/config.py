@@ -320,7 +320,7 @@ def _retention(given: Given) -> tuple[float, int]:
     try:
         if mode == "revision":
             return 0.0, parse_size(text or "0")
-        return (3600.0 * int(text or 0) if text.isdecimal() or not text else parse_seconds(text)), 0
+        return parse_seconds(f"{text or 0}h" if text.isdecimal() or not text else text), 0
     except ValueError as error:
         raise ConfigError(f'--auto-compaction-retention is "{text}": {error}') from None
 

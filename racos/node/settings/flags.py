@@ -156,6 +156,7 @@ _FLAG_IN_TEXT = re.compile(r"--([a-z][a-z0-9-]*)")
 _TRUE = frozenset(("1", "t", "T", "true", "TRUE", "True"))
 _FALSE = frozenset(("0", "f", "F", "false", "FALSE", "False"))
 _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+_SECONDS_MAX = 2**63 / 1e9  # 292 years, as in Go; who writes more means never
 _DURATION_PART = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 _NUMBER = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 
@@ -191,7 +192,8 @@ def parse_seconds(text: str) -> float:
     parts = list(_DURATION_PART.finditer(text))
     if not parts or "".join(part.group() for part in parts) != text:
         raise ValueError("want a duration such as 150ms, 5s or 10m")
-    return sum(float(part.group(1)) * _UNITS[part.group(2)] for part in parts)
+    seconds = sum(float(part.group(1)) * _UNITS[part.group(2)] for part in parts)
+    return min(seconds, _SECONDS_MAX)
 
 
 _PARSERS: dict[Kind, Callable[[str], object]] = {
