@@ -169,6 +169,15 @@ class TestFiles:
         old = sorted(set(path.parent.iterdir()) - {path, foreign})
         assert [gzip.decompress(file.read_bytes())[:1] for file in old] == [b"c", b"d"]
 
+    def test_a_rotating_file_that_was_removed_is_begun_again(self, path, handlers, capsys) -> None:
+        """Else it would grow for ever, where nobody can see or remove it."""
+        handler = self.rotating(path, handlers)
+        self.fill(handler, "a")
+        path.unlink()
+        self.fill(handler, "bc")
+        assert [file.read_text()[0] for file in sorted(path.parent.iterdir())] == ["b", "c"]
+        assert not capsys.readouterr().err
+
     def test_a_file_that_was_moved_away_is_begun_again(self, path: Path, handlers) -> None:
         handler = PlainFile(str(path))
         handlers.append(handler)

@@ -72,7 +72,8 @@ class RotatingFile(_Troubled, BaseRotatingHandler):
 
     def doRollover(self) -> None:  # noqa: N802 (logging's name)
         try:
-            os.rename(self._path, self._free_name())
+            with suppress(FileNotFoundError):  # somebody has removed it, or moved it away
+                os.rename(self._path, self._free_name())
         except OSError:  # the old file goes on
             self.handleError(logging.makeLogRecord({}))
             return
