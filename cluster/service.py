@@ -26,6 +26,7 @@ _DEVICES: Final = Path("/dev")
 _SYSTEMCTL_SECONDS: Final = 60
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 _ASSIGNMENT: Final = re.compile(r"""^\s*ETCD_(\w+)\s*=[ \t]*(?:"(.*)"|'(.*)'|(.*?))[ \t]*$""", re.M)
+_KEY_FILE: Final = re.compile(r"(,(?:pub|priv)-key=)([^,]+)")  # of --auth-token
 _STREAMS: Final = ("default", "stderr", "stdout")  # of --log-outputs
 
 service_app = typer.Typer(
@@ -151,6 +152,8 @@ def _anchored(name: str, text: str) -> str:
         return ",".join(
             word if word in _STREAMS else os.path.abspath(word) for word in listed(text)
         )
+    if name == "auth-token":
+        return _KEY_FILE.sub(lambda found: found[1] + os.path.abspath(found[2]), text)
     if name.endswith("-urls"):
         for url in listed(text):
             if (path := socket_path(url)) is not None and not os.path.isabs(path):

@@ -94,6 +94,7 @@ def test_paths_mean_what_they_meant_where_they_were_typed(capsys, tmp_path, monk
     monkeypatch.chdir(tmp_path)
     told = service(
         capsys, tmp_path, "install", "--user=me", "--data-dir=n1",
+        "--auth-token=jwt,pub-key=a.pem,priv-key=/keys/b.pem,sign-method=RS256",
         "--cert-file=tls/default.pem", "--key-file=tls/default-key.pem",
         "--log-outputs=stderr,logs/n1.log", "--advertise-client-urls=https://localhost:2379",
         "--listen-client-urls=https://localhost:2379,unix:///run/racos/socket",
@@ -105,6 +106,7 @@ def test_paths_mean_what_they_meant_where_they_were_typed(capsys, tmp_path, monk
     kept = (tmp_path / SETTINGS).read_text()
     assert f'ETCD_CERT_FILE="{tmp_path}/tls/default.pem"' in kept
     assert f'ETCD_DATA_DIR="{tmp_path}/n1"' in kept
+    assert f'"jwt,pub-key={tmp_path}/a.pem,priv-key=/keys/b.pem,sign-method=RS256"' in kept
     assert f'ETCD_LOG_OUTPUTS="stderr,{tmp_path}/logs/n1.log"' in kept
 
 
