@@ -192,7 +192,8 @@ def _unchanged(file: str, opened: IO[bytes]) -> Iterator[bytes]:
         yield chunk
     after = os.fstat(opened.fileno())
     is_same = (before.st_size, before.st_mtime_ns) == (after.st_size, after.st_mtime_ns)
-    if stat.S_ISREG(before.st_mode) and not (is_same and size == before.st_size):
+    is_all = size == before.st_size or not before.st_blocks  # /proc and /sys tell no sizes
+    if stat.S_ISREG(before.st_mode) and not (is_same and is_all):
         raise ClusterError(f"{file} was changed while it was read: nothing was put")
 
 

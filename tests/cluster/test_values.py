@@ -159,6 +159,12 @@ def test_a_file_that_changes_is_not_put(
     assert terminal.run("get", "k") == LARGE
 
 
+def test_a_file_that_does_not_know_its_size_is_put(terminal: Terminal) -> None:
+    source = Path("/proc/version")
+    terminal.run("put", "k", source)
+    assert terminal.run("get", "k") == source.read_bytes()
+
+
 def test_a_reader_that_has_enough(address: str) -> None:
     with plain.Client(address) as client:
         client.put("k", LARGE)
