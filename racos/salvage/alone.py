@@ -4,8 +4,8 @@ Its state is salvaged and restored into the same directory; what was there befor
 it, and nothing is deleted. The new files get their places when they are complete, the identity
 last, so that whatever a crash leaves is gone on with.
 
-Done once: a note in the directory keeps a later start with the same flag from doing it again, which
-would throw out the members that were added since.
+Only the first start with the flag heeds it, and leaves a note in the directory, also where there
+was nothing to do: a later one would throw out the members that were added since.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import json
 import logging
 import shutil
 import time
+from contextlib import suppress
 from dataclasses import replace
 from os import rename
 from pathlib import Path
@@ -30,6 +31,7 @@ from racos.storage.ballast import BALLAST_NAME
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME, DirectoryLock
 from racos.storage.staging import INDEX_FOLDERS
+from racos.whole_file import PRIVATE, whole_file
 
 __all__ = ["begin_alone", "is_under_way"]
 
@@ -54,18 +56,36 @@ def begin_alone(config: NodeConfig) -> tuple[NodeConfig, str]:
     next start goes on.
     """
     directory = config.data_dir
-    if not is_under_way(directory):
-        if config.kept is None:
-            return config, f"{FLAG} has no effect: there was no member in {directory} before"
-        if (directory / _NOTE).exists():
-            when = json.loads((directory / _NOTE).read_bytes())["made"]
-            return config, f"{FLAG} has no effect: it was done {when}; take the flag away"
-        if len(config.kept.members) == 1:
-            return config, f"{FLAG} has no effect: {config.name} is alone in its cluster"
+    if not is_under_way(directory) and (why := _why_not(config)):
+        again = f"to use it again when the others are lost, remove {directory / _NOTE}"
+        return config, f"{FLAG} has no effect: {why}; take the flag away; {again}"
     with DirectoryLock(directory):
         told = "" if is_under_way(directory) else _prepare(config)
         before = _install(directory)
     return _alone(config), f"{told or 'went on'} as a cluster of one; all that was is in {before}"
+
+
+def _why_not(config: NodeConfig) -> str:
+    """Why there is nothing to do, if that is so; then there is a note."""
+    directory = config.data_dir
+    if (directory / _NOTE).exists():
+        return _noted(directory / _NOTE)
+    if config.kept is not None and len(config.kept.members) > 1:
+        return ""
+    with DirectoryLock(directory), whole_file(directory / _NOTE, PRIVATE) as file:
+        file.write(json.dumps({"made": _now()}).encode())
+    return f"{directory} knows of no other members"
+
+
+def _noted(path: Path) -> str:
+    with suppress(ValueError, TypeError, KeyError):
+        note = json.loads(path.read_bytes())
+        return f"it was {'done' if 'before' in note else 'given first'} {note['made']}"
+    return "it was given before"
+
+
+def _now() -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime())
 
 
 def _prepare(config: NodeConfig) -> str:
@@ -115,8 +135,7 @@ def _write_note(part: Path, directory: Path) -> None:
     number = 1
     while (directory / f"{_BEFORE}{number}").exists():
         number += 1
-    made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime())
-    note = {"made": made, "before": f"{_BEFORE}{number}"}
+    note = {"made": _now(), "before": f"{_BEFORE}{number}"}
     file = OsDisk(part).create(_NOTE)
     file.write_sync([json.dumps(note).encode()], 0)
     file.close()

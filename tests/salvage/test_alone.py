@@ -12,6 +12,7 @@ from racos.backup.source import BackupError, Source
 from racos.mvcc.command import Put
 from racos.node.integrity.fsck import fsck
 from racos.node.settings.config import NodeConfig, parse
+from racos.node.settings.identity import identify, remember
 from racos.salvage import alone
 from racos.salvage.alone import begin_alone, is_under_way
 from racos.salvage.salvage import salvage
@@ -25,6 +26,7 @@ from tests.salvage.test_remains import fill, mark
 from tests.salvage.test_schedules import keep
 
 KEYS = {b"k%d" % number: b"v%d" % number for number in range(5)}
+NOTE = "new-cluster.json"
 STEPS = 6  # renames
 
 
@@ -125,3 +127,27 @@ def test_nor_does_one_with_what_is_left_of_its_index(tmp_path: Path) -> None:
     mark(data)
     with pytest.raises(BackupError, match=r"its index is damaged.*nothing was changed"):
         begin_alone(configure(data))
+
+
+@pytest.mark.parametrize("was_there", [False, True], ids=["empty", "alone"])
+def test_a_flag_that_had_no_effect_has_none_once_there_are_others(data, tmp_path, was_there):
+    """It would part a running cluster in two at the next restart."""
+    early = tmp_path / "early"
+    if was_there:
+        config = parse(["--name=n1", f"--data-dir={early}"], {})
+        early.mkdir()
+        remember(early, identify(config))
+    assert "has no effect" in begin_alone(configure(early))[1]
+    shutil.copytree(data, early, dirs_exist_ok=True)
+    config, told = begin_alone(configure(early))
+    assert config.n == len(read_identity(early).members) == 3
+    assert f"remove {early / NOTE}" in told
+
+
+@pytest.mark.parametrize("text", [b"", b"[]", b"{}", b"\xff"])
+def test_a_note_that_cannot_be_read_counts_until_it_is_removed(data, text):
+    (data / NOTE).write_bytes(text)
+    assert begin_alone(configure(data))[0].n == 3
+    (data / NOTE).unlink()
+    assert begin_alone(configure(data))[0].n == 1
+    assert held(data) == KEYS
