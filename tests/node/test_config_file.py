@@ -186,6 +186,8 @@ class TestMistakes:
                 "client-cert-auth: maybe",
                 ', line 1: invalid value "maybe" for client-cert-auth: want true',
             ),
+            ("max-txn-ops: 0x_", ', line 1: invalid value "0x_" for max-txn-ops: want a whole'),
+            ("max-txn-ops: !!int x", ', line 1: invalid value "x" for max-txn-ops: want a whole'),
             ("name: n1\nlog-level: loud", ', line 2: --log-level is "loud"'),
             ("\nwal-dir: /wal", ", line 2: --wal-dir is not supported yet"),
             ("listen-client-urls: foo", ", line 1: --listen-client-urls: "),

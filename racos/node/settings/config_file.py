@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 import yaml
@@ -214,6 +215,7 @@ def _text(kind: Kind, node: yaml.ScalarNode) -> str:
     if kind is Kind.BOOL and node.tag == _BOOL:
         return str(text.lower() in ("true", "yes", "on")).lower()
     if kind in (Kind.NUMBER, Kind.SIZE, Kind.DURATION) and node.tag == _INT and ":" not in text:
-        number = int(text.replace("_", ""), 0 if text.strip("+-")[1:2] in tuple("xb") else 10)
-        return f"{number}ns" if kind is Kind.DURATION else str(number)  # as etcd reads durations
+        with suppress(ValueError):  # then it is refused as the text that it is
+            number = int(text.replace("_", ""), 0 if text.strip("+-")[1:2] in tuple("xb") else 10)
+            return f"{number}ns" if kind is Kind.DURATION else str(number)  # as etcd reads them
     return text
