@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import Annotated
 
@@ -46,9 +47,8 @@ def certs_command(
         print("and https:// in all its URLs:")
         every = pki.members_in(directory)
         for name in members:
-            print(
-                " \\\n  ".join((f"racos serve --name={name}", *pki.flags(directory, name, every)))
-            )
+            flags = map(shlex.quote, (f"--name={name}", *pki.flags(directory, name, every)))
+            print("racos serve", " \\\n  ".join(flags))
         if others := [name for name in every if name not in members]:
             print(f"{', '.join(others)} need the same --peer-cert-allowed-cn.")
     if client:

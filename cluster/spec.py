@@ -6,6 +6,7 @@ import fcntl
 import json
 import os
 import secrets
+import shlex
 import socket
 from collections import deque
 from collections.abc import Generator
@@ -206,7 +207,8 @@ def load(directory: Path) -> tuple[ClusterSpec, dict[str, Pid]]:
         record = json.loads(path.read_text())
     except (FileNotFoundError, NotADirectoryError):
         raise NoCluster(
-            f"no cluster in {directory}: start one with `racos cluster up --data-dir {directory}`"
+            f"no cluster in {directory}: start one with "
+            f"`racos cluster up --data-dir {shlex.quote(str(directory))}`"
         ) from None
     except (OSError, ValueError) as error:
         raise ClusterError(f"cannot read {path}: {error}") from None

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple, Protocol
@@ -110,7 +111,7 @@ async def _ask_all(
     urls: Iterable[str], config: NodeConfig, tls: Credentials | None
 ) -> tuple[list[_Told], list[str]]:
     """The answers, and why there are no more."""
-    hint = f": etcdctl member add {config.name} comes first"
+    hint = f": etcdctl member add {shlex.quote(config.name)} comes first"
     outcomes = await asyncio.gather(*[_ask(url, config, tls, hint) for url in urls])
     told = [each for each in outcomes if isinstance(each, _Told)]
     return told, [each for each in outcomes if isinstance(each, str)]

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import logging
+import shlex
 import shutil
 import time
 from contextlib import suppress
@@ -125,8 +126,9 @@ def _check(config: NodeConfig, found: Salvaged) -> None:
         why = "some of its data needs parts that other members had"
     else:
         return
+    directory = shlex.quote(str(config.data_dir))
     raise BackupError(
-        f"{FLAG}: {why}; nothing was changed. `racos salvage {config.data_dir} ..` makes a backup "
+        f"{FLAG}: {why}; nothing was changed. `racos salvage {directory} ..` makes a backup "
         f"of what several directories have together, or does without the rest: {_GUIDE}"
     )
 

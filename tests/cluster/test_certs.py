@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import ssl
 from pathlib import Path
 
@@ -86,3 +87,16 @@ def test_a_later_member_is_told_to_let_the_earlier_ones_in(capsys, tmp_path: Pat
     told = certs(capsys, str(tmp_path), "--member=n3=c")
     assert "--peer-cert-allowed-cn=n1,n2,n3\n" in told
     assert "n1, n2 need the same --peer-cert-allowed-cn" in told
+
+
+def test_the_printed_command_means_the_same_to_a_shell(capsys, tmp_path: Path) -> None:
+    directory = tmp_path / "my certs; $x"
+    told = certs(capsys, str(directory), "--member=n 1=a")
+    command = told[told.index("racos serve") : told.index("\n\nKeep")]
+    words = shlex.split(command.replace("\\\n", ""))
+    assert words[2:4] == ["--name=n 1", f"--cert-file={directory}/n 1.crt"]
+
+
+def test_so_does_the_advice_to_start_a_cluster(capsys, tmp_path: Path) -> None:
+    assert run(["cluster", "status", "--data-dir", str(tmp_path / "a b")]) == 1
+    assert shlex.split(capsys.readouterr().err.split("`")[1])[-1] == str(tmp_path / "a b")
