@@ -15,6 +15,7 @@ from racos.unix_socket import socket_path
 __all__ = ["open_credentials"]
 
 _DAYS_OF_YEAR = 365
+_YEARS_MAX = 1000  # dates end with the year 9999
 
 
 def open_credentials(
@@ -43,4 +44,4 @@ def _make_missing(settings: TlsSettings, urls: Iterable[str], years: int) -> Non
 
     cert_file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     hosts = [address(url)[0] if socket_path(url) is None else "localhost" for url in urls]
-    self_signed(hosts, years * _DAYS_OF_YEAR).save(cert_file, key_file)
+    self_signed(hosts, min(years, _YEARS_MAX) * _DAYS_OF_YEAR).save(cert_file, key_file)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from racos.node.certificates import open_credentials
 from tests.node.test_flags import read, refusal
 
 PAIR = "--cert-file=a.crt --key-file=a.key"
@@ -101,3 +102,9 @@ def test_made_certificates_are_in_the_data_directory() -> None:
 )
 def test_what_does_not_fit_together_is_refused(line: str, told: str) -> None:
     assert told in refusal(line)
+
+
+def test_a_certificate_for_longer_than_there_are_dates_is_made(tmp_path) -> None:
+    config = read(f"--auto-tls --self-signed-cert-validity=9000 --data-dir={tmp_path}")
+    urls = config.listen_client_urls
+    assert open_credentials(config.client_tls, "clients", urls, config.self_signed_years)
