@@ -115,6 +115,19 @@ def goaway(last_stream: int, code: int, text: str = "") -> bytes:
     return frame(GOAWAY, 0, 0, head + text.encode())
 
 
+def with_first_block_behind(start: bytes, whole: bytes) -> bytes | None:
+    """These whole frames, with `start` before the first header block; None if they have none."""
+    at = 0
+    while at < len(whole):
+        high, low, kind, flags, stream = FRAME_HEADER.unpack_from(whole, at)
+        length, payload = high << 8 | low, at + FRAME_HEADER_SIZE
+        if kind == HEADERS:
+            header = frame_header(len(start) + length, kind, flags, stream)
+            return b"".join((whole[:at], header, start, whole[payload:]))
+        at = payload + length
+    return None
+
+
 def error_name(code: int) -> str:
     """An HTTP/2 error code by its name."""
     return _ERROR_NAMES[code] if code < len(_ERROR_NAMES) else f"error {code}"

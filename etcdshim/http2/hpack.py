@@ -24,6 +24,7 @@ Field = tuple[bytes, bytes]
 
 TABLE_SIZE: Final = 4096  # bytes of the dynamic table; the protocol's default, never changed
 LIST_SIZE_MAX: Final = 64 * 1024  # bytes of a decoded header list, as RFC 9113 6.5.2 counts them
+NO_TABLE: Final = b"\x20"  # before a block: its encoder's dynamic table has a size of 0
 _ENTRY_OVERHEAD: Final = 32  # bytes an entry counts for beside its name and value (RFC 7541 4.1)
 _STATIC: Final[tuple[Field, ...]] = tuple((n, v) for n, v in HeaderTable.STATIC_TABLE)
 _DYNAMIC: Final = len(_STATIC) + 1  # the index where the dynamic table begins

@@ -20,6 +20,7 @@ from etcdshim.http2.frames import (
     FLOW_CONTROL_ERROR,
     FRAME_SIZE_DEFAULT,
     FRAME_SIZE_MAX,
+    HEADER_TABLE_SIZE,
     HEADERS,
     INITIAL_WINDOW_SIZE,
     MAX_FRAME_SIZE,
@@ -29,8 +30,9 @@ from etcdshim.http2.frames import (
     ProtocolError,
     frame,
     frame_header,
+    with_first_block_behind,
 )
-from etcdshim.http2.hpack import encode
+from etcdshim.http2.hpack import NO_TABLE, encode
 from etcdshim.rpc.counts import Traffic
 from etcdshim.rpc.wire import PREFIX_BYTES
 
@@ -71,6 +73,7 @@ class Outgoing:
         "_frame_size",
         "_loop",
         "_out",
+        "_owes_table_size",
         "_pong",
         "_pong_timed",
         "_room_waiters",
@@ -103,6 +106,7 @@ class Outgoing:
         self._window = WINDOW_DEFAULT
         self._stream_window = WINDOW_DEFAULT
         self._frame_size = FRAME_SIZE_DEFAULT
+        self._owes_table_size = False
 
     def send(self, data: bytes) -> None:
         """Queue whole frames that need no window."""
@@ -305,6 +309,7 @@ class Outgoing:
         if window > WINDOW_MAX:
             raise ProtocolError(f"INITIAL_WINDOW_SIZE of {window}", FLOW_CONTROL_ERROR)
         self._frame_size = min(frame_size, _WHOLE_BYTES_MAX)
+        self._owes_table_size |= HEADER_TABLE_SIZE in values
         for stream, flow in self._flows.items():
             flow.window += window - self._stream_window
             if flow.parts:
@@ -369,6 +374,8 @@ class Outgoing:
         if not out or self.transport is None or self.closed:
             return
         self._out = []
+        if self._owes_table_size:
+            out = self._with_table_size(out)
         if self._pong:
             # Behind long answers it would make the way seem longer, and the client would ask for
             # more of them at a time. Behind short ones it spares the next PING.
@@ -381,6 +388,13 @@ class Outgoing:
             self.transport.write(b"".join(out))
         else:
             self.transport.writelines(out)
+
+    def _with_table_size(self, out: list[bytes | memoryview]) -> list[bytes | memoryview]:
+        """No answer uses HPACK's table, but a peer that limits it has to be told so by the next
+        header block (RFC 7541, 4.2). That is seen to here, as blocks are made long before."""
+        told = with_first_block_behind(NO_TABLE, b"".join(out))
+        self._owes_table_size = told is None
+        return out if told is None else [told]
 
     def close(self, error: Exception) -> None:
         """The connection is lost: whoever waits for a window is told."""

@@ -327,6 +327,30 @@ async def test_each_call_has_its_own_timeout(peer: RawPeer, path: str) -> None:
     assert (await peer.answer(5))[1]["grpc-status"] == "4"
 
 
+@pytest.mark.parametrize("path", [ECHO, "/test.Service/Fail", "/test.Service/EchoStream"])
+@pytest.mark.parametrize("size", [0, 1024])
+async def test_a_client_with_a_smaller_table_is_told_that_none_is_used(address, path, size):
+    """Decoders end the connection otherwise: this one, nghttp2's and Netty's."""
+    peer = await RawPeer.connect(address, {frames.HEADER_TABLE_SIZE: size})
+    peer.decoder.max_allowed_table_size = size
+    for stream in (1, 3):
+        peer.send(peer.request(stream, path, HELLO))
+        assert "grpc-status" in (await peer.answer(stream))[1]
+    await peer.close()
+
+
+async def test_the_table_gets_smaller_amid_an_answer(address):
+    peer = await RawPeer.connect(address, {INITIAL_WINDOW_SIZE: 0})
+    peer.send(peer.request(1, ECHO, HELLO))
+    await peer.until(HEADERS)
+    peer.send(frames.settings({frames.HEADER_TABLE_SIZE: 0}))
+    peer.decoder.max_allowed_table_size = 0
+    await peer.until(SETTINGS)
+    peer.send(window_update(1, 100))
+    assert await peer.answer(1) == (message(HELLO), {"grpc-status": "0"})
+    await peer.close()
+
+
 async def test_unknown_frames_and_settings_are_ignored(peer: RawPeer) -> None:
     peer.send(frame(0xBB, 0xFF, 7, b"what is this") + frames.settings({0xABCD: 1}))
     peer.send(peer.request(1, ECHO, HELLO))
