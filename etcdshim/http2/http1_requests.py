@@ -18,6 +18,7 @@ HEAD_BYTES_MAX: Final = 64 * 1024
 _KNOWN_MAX: Final = 16  # heads
 _KNOWN_BYTES_MAX: Final = 2048  # of one; a token is in it
 _LENGTH: Final = re.compile(rb"\r\n[Cc]ontent-[Ll]ength: ([0-9]{1,9})\r\n")
+_URL: Final = re.compile(rb"https?://(?:[^/?]*@)?([^/?]*)/?", re.IGNORECASE)  # up to its path
 
 
 class BadRequest(Exception):
@@ -73,6 +74,8 @@ class Requests:
         if self._left is not None:
             return self._next_counted(self._left)
         if self._reader is None:
+            if self._bytes.startswith((b"\r", b"\n")):  # some clients end a body so (RFC 9112, 2.2)
+                self._bytes = self._bytes.lstrip(b"\r\n")
             if not self._bytes:
                 return Mark.CLOSED if self._is_closed else None
             if (request := self._known_head()) is not None:
@@ -148,7 +151,12 @@ def _is_plain(head: bytes) -> bool:
 
 
 def _request(read: h11.Request, expects_continue: bool) -> Request:
-    raw_path, _, query = read.target.partition(b"?")
+    target = read.target
+    headers = [each for each in read.headers if each[0] != b"content-length"]
+    if url := _URL.match(target):  # as to a proxy; then its host counts (RFC 9112, 3.2.2)
+        target = b"/" + target[url.end() :]
+        headers = [(b"host", url[1]), *[each for each in headers if each[0] != b"host"]]
+    raw_path, _, query = target.partition(b"?")
     options = b",".join([value for name, value in read.headers if name == b"connection"])
     return Request(
         method=read.method.decode("ascii"),
@@ -156,7 +164,7 @@ def _request(read: h11.Request, expects_continue: bool) -> Request:
         path=unquote_to_bytes(raw_path).decode("utf-8", "surrogateescape"),
         raw_path=raw_path,
         query=query,
-        headers=tuple([each for each in read.headers if each[0] != b"content-length"]),
+        headers=tuple(headers),
         is_last=read.http_version < b"1.1"
         or b"close" in map(bytes.strip, options.lower().split(b",")),
         expects_continue=expects_continue,

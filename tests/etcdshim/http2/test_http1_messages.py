@@ -78,6 +78,31 @@ def test_a_head_that_comes_again_means_what_it_would_the_first_time(seed):
         assert by_us(filter(None, parts)) == by_h11(sent), sent
 
 
+@pytest.mark.parametrize("step", [1, 1000])
+@pytest.mark.parametrize("line", [b"\r\n", b"\n", b"\r\n\r\n"])
+def test_empty_lines_behind_a_body_are_passed_over(line, step):
+    sent = (HEADS[2] % 2 + b"\r\n" + line) * 3
+    parts = [sent[at : at + step] for at in range(0, len(sent), step)]
+    assert by_us(parts) == [(b"/v3/kv/range", ((b"host", b"h"),), b"\r\n")] * 3
+
+
+@pytest.mark.parametrize(
+    ("target", "path", "query", "host"),
+    [
+        (b"http://a:2379/health?b=/c", "/health", b"b=/c", b"a:2379"),
+        (b"HTTPS://me@[::1]/a%20b", "/a b", b"", b"[::1]"),
+        (b"http://a?b", "/", b"b", b"a"),
+        (b"/http://a/b", "/http://a/b", b"", b"h"),
+        (b"//a/b", "//a/b", b"", b"h"),
+    ],
+)
+def test_a_target_may_be_a_whole_url_whose_host_counts(target, path, query, host):
+    requests = Requests()
+    requests.feed(b"GET %b HTTP/1.1\r\nHost: h\r\n\r\n" % target)
+    request = requests.next_event()
+    assert (request.path, request.query, request.headers) == (path, query, ((b"host", host),))
+
+
 @pytest.fixture
 def made(monkeypatch):
     """One entry for each head that h11 reads."""
