@@ -58,5 +58,4 @@ class Console:
             await self._app(scope, receive, send)
             return
         kind = _TYPES[path.removeprefix(_PATH) or "index.html"]
-        to_head = scope["method"] == "HEAD"
-        await answer(send, HTTPStatus.OK, page, kind, _HEADERS, to_head=to_head)
+        await answer(send, HTTPStatus.OK, page, kind, _HEADERS)

@@ -37,14 +37,13 @@ class Places:
         self._find = find
 
     async def __call__(self, scope: Scope, send: Send) -> None:
-        to_head = scope["method"] == "HEAD"
         try:
             found = await self._look(scope)
         except GrpcError as error:
             status, body = refusal(error)
-            await answer(send, status, body, _JSON, to_head=to_head)
+            await answer(send, status, body, _JSON)
         else:
-            await answer(send, HTTPStatus.OK, json.dumps(found).encode(), _JSON, to_head=to_head)
+            await answer(send, HTTPStatus.OK, json.dumps(found).encode(), _JSON)
 
     async def _look(self, scope: Scope) -> dict[str, Any]:
         """Raises GrpcError."""

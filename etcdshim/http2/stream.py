@@ -85,6 +85,9 @@ class HttpStream:
             return
         if self._received_end:
             return
+        if not body and not ends:  # no window would bound how many of these are kept
+            self._give_back(size)
+            return
         self._received_end = ends
         self._hand_on(body, ends, size)
 
@@ -157,7 +160,8 @@ class HttpStream:
                 self._end(reset(self._number, INTERNAL_ERROR))
             raise
         except Exception as error:  # the supervisor of the application
-            _log.exception("http2.application_failed path=%r", self._head.path, exc_info=error)
+            if not (self.has_departed and isinstance(error, ConnectionResetError)):
+                _log.exception("http2.application_failed path=%r", self._head.path, exc_info=error)
         if not self._over:
             self._end(reset(self._number, INTERNAL_ERROR))
 
@@ -199,7 +203,7 @@ class HttpStream:
             self.begin(event["status"], [(bytes(n), bytes(v)) for n, v in event.get("headers", ())])
 
     async def _send_body(self, body: bytes, more: bool) -> None:
-        if body:
+        if body and self._head.method != b"HEAD":
             flow = self._connection.out.flow(self._number)
             flow.add(body)
             self._connection.out.push(self._number, flow)

@@ -17,13 +17,10 @@ async def answer(
     body: bytes,
     content_type: str = TEXT,
     headers: Sequence[tuple[bytes, bytes]] = (),
-    *,
-    to_head: bool = False,
 ) -> None:
-    """`to_head`: the method is HEAD, which is told how long the body would be."""
+    """If the method is HEAD, the server leaves out the body."""
     known = [(b"content-type", content_type.encode()), (b"content-length", b"%d" % len(body))]
     if status != HTTPStatus.OK:
         known.append((b"x-content-type-options", b"nosniff"))
     await send({"type": "http.response.start", "status": status, "headers": [*known, *headers]})
-    sent = b"" if to_head else body
-    await send({"type": "http.response.body", "body": sent, "more_body": False})
+    await send({"type": "http.response.body", "body": body, "more_body": False})

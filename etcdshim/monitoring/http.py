@@ -83,8 +83,7 @@ class HttpApp:
             found = _Answer(HTTPStatus.INTERNAL_SERVER_ERROR, b"Internal Server Error\n")
         status, body, content_type, allow = found
         headers = [(b"allow", allow.encode())] if allow else []
-        to_head = scope["method"] == "HEAD"
-        await answer(send, status, body, content_type, headers, to_head=to_head)
+        await answer(send, status, body, content_type, headers)
 
     async def _route(self, method: str, path: str, query: _Query) -> _Answer:
         probe, _, name = path[1:].partition("/")

@@ -52,7 +52,7 @@ class Revisions:
             status, body = HTTPStatus.OK, dump(_described(at, await self._find(at)))
         except GrpcError as error:
             status, body = refusal(error)
-        await answer(send, status, body, _JSON, to_head=scope["method"] == "HEAD")
+        await answer(send, status, body, _JSON)
 
     async def _admit(self, scope: Scope) -> None:
         """Any user, where users are asked for: revisions come with every answer."""

@@ -1,0 +1,70 @@
+"""Requests over HTTP/2 that are not gRPC: what the application is given, and what it may send."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from etcdshim.http2 import frames
+from etcdshim.http2.frames import DATA, END_HEADERS, END_STREAM, HEADERS, PADDED, frame
+from etcdshim.rpc.asgi import GrpcApp
+from tests.etcdshim.asgi_support import LIMITS, plain_http, running
+from tests.etcdshim.http2.peer import PATIENCE, RawPeer
+
+
+@asynccontextmanager
+async def asking(app, method, flags=END_STREAM, settings=None):
+    """A client that has sent the head of a request on stream 1."""
+    async with running("own", GrpcApp({}, app, limits=LIMITS)) as address:
+        peer = await RawPeer.connect(address, settings)
+        block = peer.encoder.encode([(":method", method), (":scheme", "http"), (":path", "/")])
+        peer.send(frame(HEADERS, END_HEADERS | flags, 1, block))
+        yield peer
+        await peer.close()
+
+
+@pytest.mark.parametrize(("method", "body"), [("GET", b"plain"), ("HEAD", b"")])
+async def test_the_answer_to_head_has_no_body(method, body):
+    async with asking(plain_http, method) as peer:
+        assert await peer.answer(1) == (body, {":status": "200"})
+
+
+@pytest.mark.parametrize("how", ["reset", "close"])
+@pytest.mark.parametrize("is_broken", [False, True])
+async def test_a_client_that_leaves_amid_an_answer_is_no_error(how, is_broken, caplog):
+    ended = asyncio.Event()
+
+    async def app(scope, receive, send):
+        try:
+            await plain_http(scope, receive, send)
+        finally:
+            ended.set()
+            if is_broken:
+                raise RuntimeError("no")
+
+    async with asking(app, "GET", settings={frames.INITIAL_WINDOW_SIZE: 2}) as peer:
+        await peer.until(DATA)
+        if how == "reset":
+            peer.send(frames.reset(1, frames.CANCEL))
+        else:
+            await peer.close()
+        await asyncio.wait_for(ended.wait(), PATIENCE)
+    assert ["application_failed" in line for line in caplog.messages] == [True] * is_broken
+
+
+async def test_frames_without_data_are_not_kept():
+    """They take none of the window, which is what bounds the others."""
+    bodies = []
+
+    async def app(scope, receive, send):
+        while (event := await receive())["more_body"]:
+            bodies.append(event["body"])
+        await plain_http(scope, receive, send)
+
+    padding = frame(DATA, PADDED, 1, b"\xff" + bytes(255))
+    async with asking(app, "POST", flags=0) as peer:
+        peer.send(frame(DATA, 0, 1) * 100 + padding * 400)
+        await peer.until(frames.WINDOW_UPDATE, 1)
+        peer.send(frame(DATA, 0, 1, b"a") + frame(DATA, END_STREAM, 1))
+        assert (await peer.answer(1))[0] == b"plain"
+    assert bodies == [b"a"]
