@@ -38,6 +38,7 @@ from etcdshim.monitoring.metrics import (
     WaitingCollector,
     WatcherCollector,
 )
+from etcdshim.monitoring.paths import redirecting
 from etcdshim.monitoring.revisions import PATH as REVISION_PATH
 from etcdshim.monitoring.revisions import Revisions
 from etcdshim.monitoring.systemd import notify
@@ -435,7 +436,7 @@ def _put_in_front(
         places = Places(backend, services.access, backend.places)
         app.http = Console(Gateway(app, app.http), places)
     app.http = Revisions(timekeeper.find, services.access, app.http)
-    app.http = Cors(app.http, config.cors)
+    app.http = Cors(redirecting(app.http), config.cors)
 
 
 def _limits_of(config: NodeConfig) -> Limits:
@@ -454,7 +455,7 @@ def _split_http(
     guard = guarded(app.http, config.access.hosts)
     app.http = only(REVISION_PATH, guard) if config.access.http_urls else guard
     found: list[tuple[str, AsgiApp, Sequence[str]]] = [
-        ("metrics", http, config.listen_metrics_urls),
+        ("metrics", redirecting(http), config.listen_metrics_urls),
         ("http", guard, config.access.http_urls),
     ]
     return [entry for entry in found if entry[2]]

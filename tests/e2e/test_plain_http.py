@@ -68,6 +68,17 @@ def test_what_is_not_there(cluster: LocalCluster) -> None:
     assert ask(endpoint, "/health", "POST")[0] == 405
 
 
+def test_a_base_url_may_end_in_a_slash(cluster: LocalCluster) -> None:
+    connection = http.client.HTTPConnection(cluster.endpoints()[0], timeout=TIMEOUT)
+    for method, path, body in (("GET", "/health", None), ("POST", "/v3/kv/range", '{"key":"YQ"}')):
+        connection.request(method, f"/{path}", body)
+        answer = connection.getresponse()
+        answer.read()
+        assert (answer.status, answer.getheader("Location")) == (307, path)
+        assert answer.getheader("Access-Control-Allow-Origin") == "*"
+    connection.close()
+
+
 def test_without_the_json_gateway_and_for_few_web_pages() -> None:
     with LocalCluster(1, flags=("--enable-grpc-gateway=false", "--cors=http://a")) as cluster:
         (endpoint,) = cluster.endpoints()
