@@ -62,6 +62,12 @@ def test_without_a_secure_url_flags_have_no_effect_and_say_so(flag: str) -> None
     assert "has no effect on http://localhost:2379" in warning
 
 
+@pytest.mark.parametrize("flag", ["client-cert-auth", "peer-client-cert-auth", "auto-tls"])
+@pytest.mark.parametrize("no", ["false", "False", "0", "f"])
+def test_a_flag_that_is_off_is_not_warned_of(flag, no):
+    assert not read(f"--{flag}={no}").warnings
+
+
 def test_made_certificates_are_in_the_data_directory() -> None:
     config = read("--name=n1 --auto-tls --peer-auto-tls --self-signed-cert-validity=2")
     assert config.client_tls is not None

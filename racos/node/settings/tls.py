@@ -41,8 +41,13 @@ def warnings(given: Given, client_urls: Iterable[str], peer_urls: Iterable[str])
     for prefix, urls in (("", client_urls), ("peer-", peer_urls)):
         asked = [
             f"--{prefix}{flag}"
-            for flag in ("client-cert-auth", "trusted-ca-file", "cert-file", "auto-tls")
-            if given.text(f"{prefix}{flag}") not in ("", "false")
+            for flag, value in (
+                ("client-cert-auth", given.truth),
+                ("trusted-ca-file", given.text),
+                ("cert-file", given.text),
+                ("auto-tls", given.truth),
+            )
+            if value(f"{prefix}{flag}")
         ]
         found += [
             f"{asked[0]} has no effect on {url}, which is plain HTTP"
