@@ -118,6 +118,8 @@ class TestSyntax:
             ("--name a b", "'b' is not a valid flag"),
             ("--name a -- b", "'b' is not a valid flag"),
             ("-", "'-' is not a valid flag"),
+            ("grpc-proxy start", "grpc-proxy is not built: use etcd's own"),
+            ("gateway start", "gateway is not built: use etcd's own"),
             ("--max-txn-ops=many", 'invalid value "many" for -max-txn-ops: want a whole number'),
             ("--max-txn-ops=-1", 'invalid value "-1" for -max-txn-ops'),
             ("--max-request-bytes=99999999999999999999", "want a whole number"),

@@ -230,6 +230,8 @@ def check_kind(flag: Flag, text: str, source: str) -> None:
 
 def _from_argv(argv: Sequence[str]) -> Iterator[tuple[Flag, str]]:
     """(flag, text) for each flag, in order; anything that is not a flag is an error, as in etcd."""
+    if argv and argv[0] in ("grpc-proxy", "gateway"):
+        raise ConfigError(f"{argv[0]} is not built: use etcd's own, which works in front of Racos")
     rest = iter(argv)
     for argument in rest:
         if argument == "--" or len(argument) < 2 or argument[0] != "-":
