@@ -10,10 +10,13 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from etcdshim.http2.flow import Flow
 from etcdshim.http2.frames import (
+    CANCEL,
     DATA,
     END_HEADERS,
     END_STREAM,
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 DIRECT: Final = "racos.direct"  # the extension's name
+_STALL_SECONDS: Final = 30.0  # a plain answer of which nothing is taken for this long is reset
 
 
 class Sink(Protocol):
@@ -208,9 +212,22 @@ class HttpStream:
             flow.add(body)
             self._connection.out.push(self._number, flow)
             if flow.parts:
-                await flow.drained()
+                # Trailers mean gRPC, whose streams have their overseer.
+                await (flow.drained() if self._has_trailers else self._drained_or_cut(flow))
         if not more and not self._has_trailers:
             self._end(frame(DATA, END_STREAM, self._number))
+
+    async def _drained_or_cut(self, flow: Flow) -> None:
+        """OSError if the client leaves, or takes nothing for too long."""
+        while flow.parts:
+            left = sum(map(len, flow.parts))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_STALL_SECONDS):
+                    await flow.drained()
+            if not self.has_departed and sum(map(len, flow.parts)) == left:
+                self._connection.cut(self._number, CANCEL)
+            if self.has_departed:
+                raise ConnectionResetError("the stream was reset")
 
     def _end(self, last: bytes) -> None:
         """Send what ends the stream. A request that goes on is told that nobody reads it."""

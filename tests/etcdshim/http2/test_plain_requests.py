@@ -19,8 +19,10 @@ async def asking(app, method, flags=END_STREAM, settings=None):
         peer = await RawPeer.connect(address, settings)
         block = peer.encoder.encode([(":method", method), (":scheme", "http"), (":path", "/")])
         peer.send(frame(HEADERS, END_HEADERS | flags, 1, block))
-        yield peer
-        await peer.close()
+        try:
+            yield peer
+        finally:
+            await peer.close()
 
 
 @pytest.mark.parametrize(("method", "body"), [("GET", b"plain"), ("HEAD", b"")])
@@ -50,6 +52,23 @@ async def test_a_client_that_leaves_amid_an_answer_is_no_error(how, is_broken, c
             await peer.close()
         await asyncio.wait_for(ended.wait(), PATIENCE)
     assert ["application_failed" in line for line in caplog.messages] == [True] * is_broken
+
+
+async def test_an_answer_that_nobody_takes_is_reset(monkeypatch, caplog):
+    monkeypatch.setattr("etcdshim.http2.stream._STALL_SECONDS", 0.01)
+    async with asking(plain_http, "GET", settings={frames.INITIAL_WINDOW_SIZE: 2}) as peer:
+        assert await peer.answer(1) == (b"pl", {":status": "200", "reset": "CANCEL"})
+    assert not caplog.records
+
+
+@pytest.mark.slow
+async def test_one_that_is_taken_slowly_is_not(monkeypatch):
+    monkeypatch.setattr("etcdshim.http2.stream._STALL_SECONDS", 1.0)
+    async with asking(plain_http, "GET", settings={frames.INITIAL_WINDOW_SIZE: 0}) as peer:
+        for _ in b"plain":
+            await asyncio.sleep(0.22)
+            peer.send(frames.window_update(1, 1))
+        assert await peer.answer(1) == (b"plain", {":status": "200"})
 
 
 async def test_frames_without_data_are_not_kept():
