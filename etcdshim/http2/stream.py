@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 DIRECT: Final = "racos.direct"  # the extension's name
-_STALL_SECONDS: Final = 30.0  # a plain answer of which nothing is taken for this long is reset
+_STALL_SECONDS: Final = 30.0  # between looks at a plain answer; one that has not moved is reset
 
 
 class Sink(Protocol):
