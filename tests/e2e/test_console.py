@@ -47,7 +47,7 @@ def test_its_files_are_all_that_a_page_may_load(cluster: LocalCluster) -> None:
         assert int(headers["content-length"]) == len(body.encode()) > 1000
     assert ask(member, "/console")[1]["location"] == "/console/"
     assert ask(member, "/console/../server.py")[1]["location"] == "/server.py"
-    for path in ("/server.py", "/console/%2e%2e/server.py", "/console/app.py"):
+    for path in ("/server.py", "/console/%2e%2e/server.py"):
         assert ask(member, path)[0] == 404
     assert ask(member, "/console/app.py")[0] == 404
 

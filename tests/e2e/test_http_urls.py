@@ -42,3 +42,5 @@ def test_http_on_ports_of_its_own(tmp_path: Path) -> None:
         assert status(http_port, "a.example") == 200
         assert status(http_port, "evil.example") == 421
         assert status(metrics_port, "any.example") == 200  # as with etcd
+        for port in (http_port, metrics_port):
+            assert status(port, "a.example", "//health") == 307

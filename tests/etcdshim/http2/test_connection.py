@@ -330,13 +330,34 @@ async def test_each_call_has_its_own_timeout(peer: RawPeer, path: str) -> None:
 @pytest.mark.parametrize("path", [ECHO, "/test.Service/Fail", "/test.Service/EchoStream"])
 @pytest.mark.parametrize("size", [0, 1024])
 async def test_a_client_with_a_smaller_table_is_told_that_none_is_used(address, path, size):
-    """Decoders end the connection otherwise: this one, nghttp2's and Netty's."""
+    """Decoders end the connection otherwise: this one, and nghttp2's."""
     peer = await RawPeer.connect(address, {frames.HEADER_TABLE_SIZE: size})
     peer.decoder.max_allowed_table_size = size
     for stream in (1, 3):
         peer.send(peer.request(stream, path, HELLO))
         assert "grpc-status" in (await peer.answer(stream))[1]
     await peer.close()
+
+
+async def test_it_is_told_that_once(address):
+    """To tell it, all of a write is copied."""
+    peer = await RawPeer.connect(address, {frames.HEADER_TABLE_SIZE: 0})
+    blocks = []
+    for stream in (1, 3):
+        peer.send(peer.request(stream, ECHO, HELLO))
+        blocks.append((await peer.until(HEADERS, stream)).payload)
+    await peer.close()
+    assert blocks[0] == b"\x20" + blocks[1]
+
+
+@pytest.mark.slow
+async def test_a_stream_of_grpc_is_not_cut_by_the_time_of_plain_answers(address, monkeypatch):
+    monkeypatch.setattr("etcdshim.http2.stream._STALL_SECONDS", 0.01)
+    peer = await RawPeer.connect(address, {INITIAL_WINDOW_SIZE: 0})
+    peer.send(peer.request(1, "/test.Service/EchoStream", HELLO))
+    _, fields = await peer.answer(1)
+    await peer.close()
+    assert fields["reset"] == "INTERNAL_ERROR"  # the overseer's, which etcd's clients resume from
 
 
 async def test_the_table_gets_smaller_amid_an_answer(address):

@@ -63,6 +63,12 @@ async def test_requests_that_come_together_are_answered_in_order(address: str) -
     assert answer.index(b"GET /a b?x=1 ") < answer.index(b"POST /c? body") < answer.index(b"GET /d")
 
 
+async def test_the_answer_to_head_has_a_length_and_no_body(address):
+    answer = await talk(address, b"HEAD /a HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
+    head, _, body = answer.partition(b"\r\n\r\n")
+    assert (b"content-length: 9\r\n" in head, body) == (True, b"")
+
+
 async def test_many_requests_at_once_are_held_back_and_answered(address: str) -> None:
     host, _, port = address.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port))

@@ -54,6 +54,29 @@ async def test_a_client_that_leaves_amid_an_answer_is_no_error(how, is_broken, c
     assert ["application_failed" in line for line in caplog.messages] == [True] * is_broken
 
 
+async def test_a_reset_that_is_not_the_clients_is_an_error(caplog):
+    async def app(*_):
+        raise ConnectionResetError("of another connection")
+
+    async with asking(app, "GET") as peer:
+        assert await peer.answer(1) == (b"", {"reset": "INTERNAL_ERROR"})
+    assert "application_failed" in caplog.text
+
+
+async def test_the_application_hears_that_its_answer_was_reset(monkeypatch):
+    monkeypatch.setattr("etcdshim.http2.stream._STALL_SECONDS", 0.01)
+    heard = asyncio.Event()
+
+    async def app(*arguments):
+        try:
+            await plain_http(*arguments)
+        except ConnectionResetError:
+            heard.set()
+
+    async with asking(app, "GET", settings={frames.INITIAL_WINDOW_SIZE: 2}):
+        await asyncio.wait_for(heard.wait(), PATIENCE)
+
+
 async def test_an_answer_that_nobody_takes_is_reset(monkeypatch, caplog):
     monkeypatch.setattr("etcdshim.http2.stream._STALL_SECONDS", 0.01)
     async with asking(plain_http, "GET", settings={frames.INITIAL_WINDOW_SIZE: 2}) as peer:
