@@ -5,10 +5,13 @@ from __future__ import annotations
 import os
 import select
 import signal
+import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from enum import Enum
 from pathlib import Path
+
+from racos.syscalls import pidfd_open, pidfd_send_signal
 
 _LEASH = Path(__file__).with_name("leash.py")
 
@@ -42,18 +45,7 @@ class Process:
         if leashed:
             words = [sys.executable, "-I", "-S", str(_LEASH), str(os.getpid()), *command]
         log_start = log.stat().st_size if log.exists() else 0
-        pid = os.posix_spawn(
-            words[0],
-            words,
-            environ,
-            file_actions=[
-                (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
-                (os.POSIX_SPAWN_OPEN, 1, str(log), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600),
-                (os.POSIX_SPAWN_DUP2, 1, 2),
-            ],
-            setsid=True,  # Ctrl-C reaches the supervisor alone, which stops its nodes in order
-            setsigdef=(signal.SIGPIPE,),
-        )
+        pid = _spawn(words, log, environ)
         stat = _stat(pid)
         assert stat is not None, "a child stays in /proc until it is waited for"
         return cls(pid, stat[1], log_start)
@@ -74,7 +66,7 @@ class Process:
         if descriptor is None:
             return False
         try:
-            signal.pidfd_send_signal(descriptor, number)
+            pidfd_send_signal(descriptor, number)
         except ProcessLookupError:
             return False
         finally:
@@ -99,7 +91,7 @@ class Process:
     def _open(self) -> int | None:
         """A descriptor that stays with this very process; None if it is gone."""
         try:
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = pidfd_open(self.pid)
         except ProcessLookupError:
             return None
         if (
@@ -116,6 +108,24 @@ class Process:
             return  # somebody else's child, or reaped before
         if pid:
             self.exit_code = os.waitstatus_to_exitcode(status)
+
+
+def _spawn(words: list[str], log: Path, environ: Mapping[str, str]) -> int:
+    """Not by `os.posix_spawn`: in some builds of Python that cannot begin a session."""
+    output = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    try:
+        child = subprocess.Popen(
+            words,
+            env=environ,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,  # Ctrl-C reaches the supervisor alone, which stops its nodes
+        )
+    finally:
+        os.close(output)
+    child.returncode = 0  # so that it neither warns that the child runs on, nor takes its exit code
+    return child.pid
 
 
 def _stat(pid: int) -> tuple[str, int] | None:

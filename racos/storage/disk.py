@@ -14,6 +14,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
+from racos import syscalls
 from racos.buffers import Buffer, unwritten
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
@@ -225,7 +226,7 @@ class OsFile:
     def read_now(self, offset: int, length: int) -> Buffer | None:
         data = unwritten(length)
         try:
-            count = os.preadv(self._fd, [data], offset, os.RWF_NOWAIT)
+            count = syscalls.preadv(self._fd, [data], offset, syscalls.RWF_NOWAIT)
         except OSError as error:
             if error.errno == errno.EAGAIN:
                 return None
@@ -289,10 +290,10 @@ class OsFile:
 
     def _write_through(self, buffers: Sequence[Buffer], offset: int) -> int:
         try:
-            return os.pwritev(self._fd, buffers, offset, os.RWF_DSYNC)
+            return syscalls.pwritev(self._fd, buffers, offset, syscalls.RWF_DSYNC)
         except OSError as error:
-            # A file system without this flag wrote nothing and says so: use the two calls.
-            if error.errno != errno.EOPNOTSUPP:
+            # A system without this flag wrote nothing and says so: use the two calls.
+            if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS):
                 raise
             return 0
 

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from racos.syscalls import memfd_create
 from racos.text import encoding_of
 
 __all__ = ["Block", "TlsFileError", "certificates", "load_pair", "private_key", "read_blocks"]
@@ -108,7 +109,7 @@ def _plain(error: ssl.SSLError) -> str:
 @contextmanager
 def _as_file(text: str) -> Iterator[str]:
     """The path of a file in memory: Python's ssl takes certificates from files only."""
-    descriptor = os.memfd_create("tls")
+    descriptor = memfd_create("tls")
     try:
         os.write(descriptor, text.encode())
         yield f"/proc/self/fd/{descriptor}"

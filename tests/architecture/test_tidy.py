@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -25,6 +26,8 @@ FORBIDDEN = {
     ),
 }
 BROAD = {"Exception", "BaseException"}
+# What these have depends on how Python was built, which the type checker does not know.
+OF_THE_SYSTEM = {"errno", "fcntl", "mmap", "os", "resource", "select", "signal", "socket"}
 
 
 def _generated(path: Path) -> bool:
@@ -74,6 +77,17 @@ def swallowing_handlers(source: str) -> Iterator[int]:
                 yield node.lineno
 
 
+def missing_names(tree):
+    """Those that this build of Python lacks, also in lines that no test reaches."""
+    imports = (node for node in ast.walk(tree) if isinstance(node, ast.Import))
+    modules = {each.name for node in imports for each in node.names} & OF_THE_SYSTEM
+    for node in ast.walk(tree) if modules else ():
+        match node:
+            case ast.Attribute(ast.Name(module), name) if module in modules:
+                if not hasattr(import_module(module), name):
+                    yield f"{module}.{name}"
+
+
 def forbidden_words(text: str) -> Iterator[str]:
     for number, line in enumerate(text.splitlines(), start=1):
         for what, pattern in FORBIDDEN.items():
@@ -88,6 +102,7 @@ def test_code_is_tidy(path: Path) -> None:
     assert list(long_functions(tree)) == []
     assert list(swallowing_handlers(source)) == []
     if path in PRODUCT and source:
+        assert list(missing_names(tree)) == [], "see racos/syscalls.py"
         assert ast.get_docstring(tree), "a module says its purpose first"
 
 
@@ -133,6 +148,10 @@ class TestTheChecksThemselves:
     )
     def test_a_swallowed_exception_is_found(self, handler: str, lines: list[int]) -> None:
         assert list(swallowing_handlers(f"try:\n    f()\n{handler}\n    g()\n")) == lines
+
+    def test_a_missing_name_is_found(self) -> None:
+        tree = ast.parse("import os\nos.read, os.nothing, signal.nothing")
+        assert list(missing_names(tree)) == ["os.nothing"]
 
     def test_raising_again_is_not_swallowing(self) -> None:
         source = "try:\n    f()\nexcept BaseException:\n    g()\n    raise\n"

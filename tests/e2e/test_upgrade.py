@@ -14,6 +14,7 @@ import pytest
 from cluster.supervisor import LocalCluster, NodeSpec, State
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import AuthStub, ClusterStub, KVStub, LeaseStub, MaintenanceStub
+from racos import syscalls
 from tests.compat.endpoints import channel
 from tests.mqtt.processes import wait_until
 from tests.robustness.test_two_members import go_on_alone, make_two
@@ -26,6 +27,14 @@ THREE_KINDS = "4f063e9"  # reads shorthand, but only the first three kinds of st
 PACKAGES = ("racos", "etcdshim", "cluster")
 VALUE_BYTES = (10, 3000, 60_000)  # the last two are coded
 PATIENCE = 20.0
+# Old members take it that `os` has these calls, which in some builds of Python it has not.
+SITE = f"""
+import os, runpy
+if not hasattr(os, "RWF_DSYNC"):
+    calls, plain = runpy.run_path({syscalls.__file__!r}), os.pwritev
+    os.RWF_DSYNC, os.RWF_NOWAIT, os.preadv = map(calls.get, ("RWF_DSYNC", "RWF_NOWAIT", "preadv"))
+    os.pwritev = lambda *given: (calls["pwritev"] if given[3:] else plain)(*given)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -40,6 +49,7 @@ def source_of(commit: str, tree: Path) -> Path:
     if archive.returncode:
         pytest.skip(f"this copy has no history: {archive.stderr.decode().strip()}")
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
+    (tree / "sitecustomize.py").write_text(SITE)
     return tree
 
 

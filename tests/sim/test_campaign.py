@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from racos.syscalls import pidfd_open
 from tests.processes import running
 
 pytestmark = pytest.mark.process
@@ -29,7 +30,7 @@ def test_workers_end_when_their_parent_is_killed() -> None:
         while len(pids := children(parent.pid)) < 2:
             assert time.monotonic() < until
             time.sleep(0.05)
-        workers = [os.pidfd_open(pid) for pid in pids]
+        workers = [pidfd_open(pid) for pid in pids]
         parent.kill()
     for worker in workers:
         assert select.select([worker], [], [], WAIT)[0], "it runs on"

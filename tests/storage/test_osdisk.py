@@ -11,9 +11,16 @@ from pathlib import Path
 
 import pytest
 
+from racos import syscalls
 from racos.storage.disk import Buffer, OsDisk, OsFile
 from racos.storage.log import Log
 from tests.storage.test_log import commit
+
+
+def write_by(monkeypatch, call):
+    """With flags and without."""
+    monkeypatch.setattr(os, "pwritev", call)
+    monkeypatch.setattr(syscalls, "pwritev", call)
 
 
 def open_log(path: Path) -> Log:
@@ -67,7 +74,7 @@ def test_files_are_private_and_take_little_more_than_the_records(tmp_path: Path)
 def test_more_buffers_than_one_call_takes_and_short_writes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real = os.pwritev
+    real = syscalls.pwritev
 
     def short(fd: int, buffers: list[Buffer], offset: int, flags: int = 0) -> int:
         first = memoryview(buffers[0])
@@ -78,7 +85,7 @@ def test_more_buffers_than_one_call_takes_and_short_writes(
     pieces: list[Buffer] = [b"%04d" % number for number in range(2500)]
     file.write_sync(pieces, 3)
     assert file.read(3, 20_000) == b"".join(pieces)
-    monkeypatch.setattr(os, "pwritev", short)
+    write_by(monkeypatch, short)
     file.write_sync(pieces[:10], 0)
     file.write(b"end", 40)
     assert file.read(0, 43) == b"".join(pieces[:10]) + b"end"
@@ -94,7 +101,7 @@ def test_a_disk_that_takes_nothing_is_an_error_not_a_loop(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = OsDisk(tmp_path).create("x")
-    monkeypatch.setattr(os, "pwritev", lambda *_: 0)
+    write_by(monkeypatch, lambda *_: 0)
     with pytest.raises(OSError, match="accepted no bytes"):
         file.write_sync([b"abc"], 0)
     file.close()
@@ -182,15 +189,15 @@ def test_a_commit_of_many_short_blobs_is_synced_whole(tmp_path, monkeypatch, cou
     log = Log.open(OsDisk(tmp_path), member_id=1, cluster_id=2)
     list(log.replay())
     log.append(1, b"header", [bytes(2000)] * count)
-    written, unsynced, usual = [], set(), os.pwritev
+    written, unsynced, usual = [], set(), syscalls.pwritev
 
     def writing(fd, buffers, offset, flags=0):
         written.append(usual(fd, buffers, offset, flags))
-        if not flags & os.RWF_DSYNC:
+        if not flags & syscalls.RWF_DSYNC:
             unsynced.add(fd)
         return written[-1]
 
-    monkeypatch.setattr(os, "pwritev", writing)
+    write_by(monkeypatch, writing)
     monkeypatch.setattr(os, "fdatasync", unsynced.discard)
     log.take().run()
     assert sum(written) > 2000 * count
@@ -209,8 +216,18 @@ def refusing(number):
 def test_a_system_that_cannot_read_at_once_reads_as_usual(tmp_path, monkeypatch, number):
     file = OsDisk(tmp_path).create("a")
     file.write_sync([b"content"], 0)
-    monkeypatch.setattr(os, "preadv", refusing(number))
+    monkeypatch.setattr(syscalls, "preadv", refusing(number))
     assert file.read_now(3, 4) == b"tent"
+    file.close()
+
+
+@pytest.mark.parametrize("number", [errno.EOPNOTSUPP, errno.ENOSYS])
+def test_one_that_cannot_write_and_sync_in_one_call_does_it_in_two(tmp_path, monkeypatch, number):
+    file, synced = OsDisk(tmp_path).create("a"), []
+    monkeypatch.setattr(syscalls, "pwritev", refusing(number))
+    monkeypatch.setattr(os, "fdatasync", lambda fd: synced.append(os.pread(fd, 100, 0)))
+    file.write_sync([b"con", b"tent"], 0)
+    assert synced == [b"content"]
     file.close()
 
 
