@@ -1,14 +1,17 @@
-# Each target sets up the virtual environment it needs; nothing is installed again while setup.cfg
-# and pyproject.toml are unchanged.
+# Each target sets up the virtual environment it needs; nothing is installed again while setup.cfg,
+# pyproject.toml and .python-version are unchanged.
 
-# Looked for only when .venv is made: the first that is new enough and was built with profiles, as
-# those of distributions are (they save a fifth of the CPU: docs/bench.md); else the first new one.
+# No later one: rocksdict has no build for it yet.
+VERSION := $(strip $(shell tr -d '\r' <.python-version))
+FITS := sysconfig.get_python_version() == "$(VERSION)"
+# Looked for only when .venv is made: the first of that version that was built with profiles, as
+# those of distributions are (they save a fifth of the CPU: docs/bench.md); else the first at all.
 FAST := __import__("ensurepip") and (sys.prefix == "/usr" \
 	or "--enable-optimizations" in sysconfig.get_config_var("CONFIG_ARGS"))
+is = $(1) -c 'import sys, sysconfig; sys.exit(not ($(2)))' 2>/dev/null
 PYTHON ?= $(shell for test in '$(FAST)' True; do \
-	for python in python3 python3.13 python3.12 python3.11 /usr/bin/python3; do \
-	$$python -c "import sys, sysconfig; sys.exit(sys.version_info < (3, 11) or not ($$test))" \
-	2>/dev/null && echo $$python && exit; done; done)
+	for python in python3 python$(VERSION) /usr/bin/python$(VERSION); do \
+	$(call is,$$python,$(FITS) and '"$$test"') && echo $$python && exit; done; done)
 DATA ?= racos-cluster
 # Not given: what the cluster in $(DATA) has, or port 2379 and 3 nodes.
 PORT ?=
@@ -91,7 +94,9 @@ clean:
 	rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache *.egg-info
 
 # One stamp per set of extras.
-$(VENV)/.racos-%: setup.cfg pyproject.toml | $(BIN)/pip
+$(VENV)/.racos-%: setup.cfg pyproject.toml .python-version | $(BIN)/pip
+	@$(call is,$(BIN)/python,$(FITS)) || \
+		{ echo "$(VENV) does not have Python $(VERSION): make clean, and try again" >&2; exit 1; }
 	@printf '%s' "installing racos[$*] into $(VENV):"
 	@{ $(BIN)/pip install --disable-pip-version-check --progress-bar off --editable '.[$*]' \
 		&& touch $@; } | while read -r what name _; do case "$$what $$name" in \
@@ -100,8 +105,9 @@ $(VENV)/.racos-%: setup.cfg pyproject.toml | $(BIN)/pip
 	@test -e $@
 
 $(BIN)/pip:
-	@test -n "$(PYTHON)" && \
-		$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Racos needs Python 3.11 or newer: make PYTHON=/path/to/python3.11" >&2; exit 1; }
+	@test -n "$(PYTHON)" && $(call is,$(PYTHON),$(FITS)) || \
+		{ echo "Racos needs Python $(VERSION): make PYTHON=/path/to/python$(VERSION)" >&2; \
+		echo "(later ones have no build of rocksdict yet; to get it: uv python install $(VERSION))" >&2; \
+		exit 1; }
 	@$(PYTHON) -m venv $(VENV) || \
 		{ rm -rf $(VENV); echo "no venv module (Debian, Ubuntu: apt install python3-venv)" >&2; exit 1; }

@@ -7,17 +7,13 @@ would have caused ("coordinated omission"). Here a latency counts from the inten
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from time import monotonic
+from time import CLOCK_MONOTONIC, monotonic
 from typing import Final
 
 TICK_S: Final = 0.001  # arrivals closer together than this come in groups, one group a tick
-_CLOCK_MONOTONIC: Final = 1
-_NONBLOCK: Final = os.O_NONBLOCK
-_CLOSE_ON_EXEC: Final = os.O_CLOEXEC
 
 
 class Arrivals:
@@ -45,29 +41,18 @@ class Arrivals:
         return max(0, int(due) - self._next)
 
 
-class _Timespec(ctypes.Structure):
-    _fields_ = (("seconds", ctypes.c_long), ("nanoseconds", ctypes.c_long))
-
-
-class _Interval(ctypes.Structure):
-    _fields_ = (("interval", _Timespec), ("first", _Timespec))
-
-
 class Ticker:
     """Calls back once a tick: a timerfd(2), because an event loop's own timers are 1 ms coarse."""
 
     def __init__(self, tick_s: float, start: float, tick: Callable[[], None]) -> None:
         """Raises OSError where the system has no such timers."""
-        libc = ctypes.CDLL(None, use_errno=True)
         self._tick = tick
-        self._file = libc.timerfd_create(_CLOCK_MONOTONIC, _NONBLOCK | _CLOSE_ON_EXEC)
-        if self._file < 0:
-            raise OSError(ctypes.get_errno(), "cannot make a timer")
-        first = max(1e-6, start - monotonic())
-        times = _Interval(_timespec(tick_s), _timespec(first))
-        if libc.timerfd_settime(self._file, 0, ctypes.byref(times), None) < 0:
+        self._file = os.timerfd_create(CLOCK_MONOTONIC, flags=os.TFD_NONBLOCK)
+        try:
+            os.timerfd_settime(self._file, initial=max(1e-6, start - monotonic()), interval=tick_s)
+        except BaseException:
             os.close(self._file)
-            raise OSError(ctypes.get_errno(), "cannot start a timer")
+            raise
         asyncio.get_running_loop().add_reader(self._file, self._ring)
 
     def close(self) -> None:
@@ -81,8 +66,3 @@ class Ticker:
         with suppress(BlockingIOError):
             os.read(self._file, 8)  # how often it rang; what is due follows from the clock
             self._tick()
-
-
-def _timespec(seconds: float) -> _Timespec:
-    whole = int(seconds)
-    return _Timespec(whole, int((seconds - whole) * 1e9))

@@ -6,7 +6,7 @@ import warnings
 
 from etcdshim.pb import rpc_pb2 as etcdshim_dot_pb_dot_rpc__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from dataclasses import dataclass, field
 from itertools import islice
-from multiprocessing import parent_process
+from multiprocessing import get_context, parent_process
 from pathlib import Path
 from typing import Any
 
@@ -231,7 +231,8 @@ def _at_once(
 ) -> Iterator[Outcomes | Failure]:
     running: set[Future[Outcomes | Failure]] = set()
     # Workers leave signals to this process: a run under way ends, none begins any more.
-    with ProcessPoolExecutor(jobs, initializer=_begin_worker) as pool:
+    # Forked: others would import the caller's script again, and heed Ctrl-C while they do.
+    with ProcessPoolExecutor(jobs, get_context("fork"), _begin_worker) as pool:
         while True:
             free = 2 * jobs - len(running) if time.perf_counter() < end else 0
             running |= {pool.submit(run_seed, seed, settings) for seed in islice(seeds, free)}

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import subprocess
+import sys
+import sysconfig
 from pathlib import Path
 
 import pytest
@@ -17,6 +20,7 @@ from racos.node.settings.config import parse
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
+VERSION = (ROOT / ".python-version").read_text().strip()
 BLOCKS = re.findall(r"```sh\n(.*?)```", README, flags=re.DOTALL)
 LINES = [
     line for block in BLOCKS for line in block.replace("\\\n", " ").splitlines() if line.strip()
@@ -49,9 +53,9 @@ def test_help_and_phony_name_every_target() -> None:
         assert f'"make {target} ' in makefile
 
 
-def test_make_refuses_a_python_that_is_too_old(tmp_path: Path) -> None:
+def test_make_refuses_a_python_of_another_version(tmp_path: Path) -> None:
     old = tmp_path / "old-python"
-    old.write_text("#!/bin/sh\nexit 1\n")  # what it answers when asked whether it is new enough
+    old.write_text("#!/bin/sh\nexit 1\n")  # what it answers when asked whether it is the one
     old.chmod(0o755)
     venv = tmp_path / "venv"
     done = subprocess.run(
@@ -62,37 +66,56 @@ def test_make_refuses_a_python_that_is_too_old(tmp_path: Path) -> None:
         check=False,
     )
     assert done.returncode != 0
-    assert done.stderr.startswith("Racos needs Python 3.11 or newer: make PYTHON=")
+    assert done.stderr.startswith(f"Racos needs Python {VERSION}: make PYTHON=")
     assert not venv.exists()
+
+
+def test_all_files_name_the_same_python():
+    assert sysconfig.get_python_version() == VERSION
+    for name, text in {
+        "setup.cfg": f"python_requires = >={VERSION}\n",
+        "pyproject.toml": f'target-version = "py{VERSION.replace(".", "")}"',
+        "README.md": f"Python {VERSION}.",
+        "cluster/deploy/Containerfile": f"python:{VERSION}-slim",
+    }.items():
+        assert text in (ROOT / name).read_text(), name
+
+
+def install(clone, version, pip_does):
+    """By `make`, into an environment that has the Python of these tests."""
+    for name in ("Makefile", "setup.cfg", "pyproject.toml"):
+        (clone / name).symlink_to(ROOT / name)
+    (clone / ".python-version").write_text(version)
+    pip = clone / "venv" / "bin" / "pip"
+    pip.parent.mkdir(parents=True)
+    pip.with_name("python").symlink_to(os.path.realpath(sys.executable))
+    pip.write_text(f"#!/bin/sh\n{pip_does}\n")
+    pip.chmod(0o755)
+    command = ["make", "-s", "VENV=venv", "venv/.racos-etcd"]
+    return subprocess.run(command, cwd=clone, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize("version", ["3.11", "3.99"])
+def test_make_installs_nothing_beside_another_python(tmp_path, version):
+    done = install(tmp_path, f"{version}\r\n", "true")
+    assert (done.returncode, done.stdout) == (2, "")
+    assert done.stderr.startswith(f"venv does not have Python {version}: make clean")
 
 
 @pytest.mark.parametrize("code", [0, 1])
 def test_make_tells_what_it_installs(tmp_path: Path, code: int) -> None:
-    for name in ("Makefile", "setup.cfg", "pyproject.toml"):
-        (tmp_path / name).symlink_to(ROOT / name)
-    pip = tmp_path / "venv" / "bin" / "pip"
-    pip.parent.mkdir(parents=True)
     said = "Installing build dependencies\\nCollecting a-b>=1 (from racos)\\nCollecting c\\n"
     said += "Installing collected packages: c"
-    pip.write_text(f'#!/bin/sh\nprintf "{said}\\n"\necho "no network" >&2\nexit {code}\n')
-    pip.chmod(0o755)
-    done = subprocess.run(
-        ["make", "-s", "VENV=venv", "venv/.racos-etcd"],
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    done = install(tmp_path, VERSION, f'printf "{said}\\n"\necho "no network" >&2\nexit {code}')
     assert (done.returncode == 0) == (code == 0)
     assert done.stdout == "installing racos[etcd] into venv: a-b c, and now all of them\n"
     assert "no network" in done.stderr
 
 
 def test_make_prefers_a_python_that_was_built_with_profiles(tmp_path: Path) -> None:
-    answers = {  # to whether they are new enough, and built so
+    answers = {  # to whether they have the version, and are built so
         "python3": 'case "$2" in *enable-optimizations*) exit 1;; esac',
-        "python3.13": "exit 1",
-        "python3.12": "exit 0",
+        f"python{VERSION}": "exit 0",
     }
     for name, answer in answers.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{answer}\n")
@@ -107,7 +130,7 @@ def test_make_prefers_a_python_that_was_built_with_profiles(tmp_path: Path) -> N
         text=True,
         check=True,
     )
-    assert done.stdout == "python3.12\n"
+    assert done.stdout == f"python{VERSION}\n"
 
 
 @pytest.mark.parametrize("words", _racos_lines(), ids=" ".join)

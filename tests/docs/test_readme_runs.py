@@ -55,7 +55,7 @@ def test_every_block_is_run_or_listed_with_a_reason() -> None:
 @pytest.fixture
 def clone(tmp_path: Path) -> Iterator[Path]:
     """What a clone has after its first `make up`: the Makefile, and programs in .venv/bin."""
-    for name in ("Makefile", "setup.cfg", "pyproject.toml"):
+    for name in ("Makefile", "setup.cfg", "pyproject.toml", ".python-version"):
         (tmp_path / name).symlink_to(ROOT / name)
     programs = tmp_path / ".venv" / "bin"
     programs.mkdir(parents=True)

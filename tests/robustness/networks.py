@@ -7,8 +7,8 @@ members' Unix sockets, which every namespace sees.
 
 from __future__ import annotations
 
-import ctypes
 import http.client
+import os
 import shutil
 import socket
 import subprocess
@@ -25,7 +25,6 @@ from tests.robustness.long_wire import LongWire, plug
 
 T = TypeVar("T")
 
-_NETWORK_NAMESPACE = 0x40000000
 _HOLD = "ip link set lo up && echo ready && exec sleep infinity"
 
 
@@ -54,7 +53,7 @@ class Namespace:
 
         def entered() -> T:
             with open(f"/proc/{self.pid}/ns/net") as network:
-                assert not ctypes.CDLL(None).setns(network.fileno(), _NETWORK_NAMESPACE)
+                os.setns(network, os.CLONE_NEWNET)
             return call()
 
         with ThreadPoolExecutor(1) as own:
