@@ -1,7 +1,5 @@
 """Transactions of many puts, as tools that load or copy a store send them."""
 
-from __future__ import annotations
-
 from etcdshim.pb import rpc_pb2
 
 from .recipes import BULK_PUTS

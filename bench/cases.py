@@ -3,8 +3,6 @@
 Every `--help` names them, so what carries them out is imported only when it is asked for.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

@@ -3,13 +3,11 @@
 What the commands do is imported when they do it: `--help` answers at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import Enum
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 
@@ -29,8 +27,6 @@ from .cases import (
 from .draws import DISTRIBUTIONS
 from .local import Commands
 from .parts import SUITES
-
-_T = TypeVar("_T")
 
 app = typer.Typer(
     help="Compare Racos with stock etcd under the same load, in one run.",
@@ -466,7 +462,7 @@ def _changed(case: Case, **changes: Any) -> Case:
         raise typer.BadParameter(str(error)) from error
 
 
-def _checked(parse: Callable[[str], _T], text: str) -> _T:
+def _checked[T](parse: Callable[[str], T], text: str) -> T:
     """What a parser makes of an option; its refusal is the option's."""
     try:
         return parse(text)

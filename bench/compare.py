@@ -5,8 +5,6 @@ the cases share a cluster, it measures one case after the other in it: a store t
 further from case to case. Or stores of different sizes have a cluster each, and take turns too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random
@@ -199,7 +197,7 @@ def _in_turns(runs: Sequence[Iterator[Measurement]]) -> Iterator[Measurement]:
 
 def _in_cluster(
     plan: Plan, session: Session, home: Path, client_port: int, progress: Progress
-) -> Generator[Measurement, None, None]:
+) -> Generator[Measurement]:
     """In one that is started for them, and removed afterwards."""
     try:
         # The first case's line already shows how its cluster starts.

@@ -1,7 +1,5 @@
 """Bytes that the block device under a directory has been sent, by anybody."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ Zipfian draws invert the exact cumulative distribution; with the usual exponent 
 10,000 keys gets about three quarters of the draws.
 """
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_left
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """One measurement: start workers, give them one window, watch the servers, collect the results."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

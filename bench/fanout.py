@@ -9,8 +9,6 @@ process has seen it: the rate is what the servers can deliver for good. In an op
 at a fixed rate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Sequence

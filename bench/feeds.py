@@ -4,8 +4,6 @@ A feed hands on each message in the read that completes it; nothing is awaited a
 per stream, so that thousands of watchers cost what their events cost.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.http2.frames import WINDOW_DEFAULT, ProtocolError

@@ -1,7 +1,5 @@
 """Puts of the keys that a workload must find: key i holds value i."""
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from etcdshim.pb import rpc_pb2

@@ -1,7 +1,5 @@
 """What is done to nodes that do not lead. Not to the leader: etcd would only elect another one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

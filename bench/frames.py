@@ -5,8 +5,6 @@ built once. Responses repeat too: with a header table of size 0 a block means th
 stands, so each distinct block is decoded once and looked up by its raw bytes from then on.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 

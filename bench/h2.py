@@ -6,8 +6,6 @@ awaited, and no task or future exists per call. A connection calls a few methods
 it is made, so that their header blocks are built once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl

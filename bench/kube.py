@@ -5,8 +5,6 @@ and then one lists everything. Every write is a transaction on the object's last
 API server's are. Each object has one writer, so that its comparison always holds.
 """
 
-from __future__ import annotations
-
 import random
 from array import array
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Each event but a creation brings what was there before; so the revisions of an o
 chain, and a watcher that finds it whole has missed none and seen none twice.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from time import monotonic

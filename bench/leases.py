@@ -1,7 +1,5 @@
 """Leases: granted and revoked one after the other, or kept alive over streams."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.pb import rpc_pb2

@@ -1,7 +1,5 @@
 """What earlier cases and runs have left in a store: it must not pass for a wrong answer."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.pb import rpc_pb2 as pb

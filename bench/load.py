@@ -9,8 +9,6 @@ errors a client must expect (unavailable, timed out, cut off) are counted and th
 again, elsewhere if it must; the latency of a success then counts from the first try.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Clusters on this machine: the package beside this one, whose name depends on where that is."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING or __package__ == "bench":

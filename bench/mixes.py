@@ -5,8 +5,6 @@ that is read tells whether it was ever written to its key, whichever process of 
 wrote it. That draws are made before the run also keeps them out of the measured client's time.
 """
 
-from __future__ import annotations
-
 import random
 from array import array
 from typing import Final, NamedTuple

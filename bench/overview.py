@@ -1,7 +1,5 @@
 """Many workloads in one table: a row for each, with a line for each system."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ A closed loop asks nothing while a server stalls, and so leaves out the latencie
 would have caused ("coordinated omission"). Here a latency counts from the intended time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

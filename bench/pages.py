@@ -1,7 +1,5 @@
 """Pages of a long range: `limit` keys from a place on, with the count of all; and counts alone."""
 
-from __future__ import annotations
-
 from etcdshim.pb import rpc_pb2
 
 from .recipes import LIMIT

@@ -1,7 +1,5 @@
 """Transactions about two keys, as `concurrency.NewSTM` of etcd's Go client sends them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.pb import kv_pb2

@@ -1,7 +1,5 @@
 """The suites: sets of workloads, in parts that are measured one by one."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from .cases import GROWTH

@@ -3,8 +3,6 @@
 Many workloads in one run have a picture of another kind (`plot_overview`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from textwrap import fill

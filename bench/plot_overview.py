@@ -1,7 +1,5 @@
 """Many workloads in one picture: who is faster by how much, and the latencies of each."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from matplotlib.axes import Axes

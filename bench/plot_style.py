@@ -1,7 +1,5 @@
 """What all pictures share: a colour for each system, numbers on axes, and curves of latencies."""
 
-from __future__ import annotations
-
 from math import log10
 from typing import Final
 

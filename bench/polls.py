@@ -1,7 +1,5 @@
 """Lists of all keys below a prefix, again and again, while some of the keys are written."""
 
-from __future__ import annotations
-
 from etcdshim.pb import rpc_pb2 as pb
 
 from .recipes import POLLED, POLLS_PER_PUT

@@ -1,7 +1,5 @@
 """Single questions to running servers: version, member, leader, a backup."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from hashlib import sha256

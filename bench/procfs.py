@@ -1,7 +1,5 @@
 """What server processes use, read from /proc: CPU time, bytes written to disk, memory."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress
@@ -30,7 +28,7 @@ def usage(pid: int) -> Usage | None:
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
         io = Path(f"/proc/{pid}/io").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     # The program's name may hold anything, brackets too: fields count from the last bracket.
     fields = stat.rpartition(")")[2].split()

@@ -3,15 +3,13 @@
 Their alarm would refuse everybody's writes until an operator has made room and disarmed it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from http.client import HTTPException
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from racos.tls.client import ClientTls
@@ -26,12 +24,11 @@ _PAUSE_MIN_S: Final = 0.02
 _METRICS_TIMEOUT_S: Final = 5.0
 _METRICS_BYTES_MAX: Final = 16 * _MIB
 _METRIC: Final = re.compile(rb"^etcd_server_quota_backend_bytes (\d[\d.e+]*)$", re.MULTILINE)
-_T = TypeVar("_T")
 
 
-async def guarded(
-    load: Callable[[], Awaitable[_T]], endpoints: Sequence[str], under_way: float
-) -> _T:
+async def guarded[T](
+    load: Callable[[], Awaitable[T]], endpoints: Sequence[str], under_way: float
+) -> T:
     """The result of a load that has so many bytes under way. BenchError if a member is nearly full,
     before or meanwhile; ConnectionError or TimeoutError if one cannot be asked before."""
     quotas = {}
@@ -41,7 +38,7 @@ async def guarded(
         if quota > 0:
             quotas[endpoint] = quota
             _room(status, quota, under_way)
-    tasks: list[asyncio.Future[_T]] = [asyncio.ensure_future(load())]
+    tasks: list[asyncio.Future[T]] = [asyncio.ensure_future(load())]
     tasks += [asyncio.create_task(_watch(*each, under_way)) for each in quotas.items()]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -83,5 +80,5 @@ def _quota_in_metrics(endpoint: str) -> int:
         with opener.open(url, timeout=_METRICS_TIMEOUT_S) as answer:
             found = _METRIC.search(answer.read(_METRICS_BYTES_MAX))
         return int(float(found[1])) if found else 0
-    except (OSError, HTTPException, ValueError):
+    except OSError, HTTPException, ValueError:
         return 0

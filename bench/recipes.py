@@ -1,7 +1,5 @@
 """What the workloads' operations consist of: numbers that every `--help` needs, and no code."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 VALUE_MIN: Final = 8  # bytes; a shorter value cannot tell which one it is

@@ -3,8 +3,6 @@
 Both are plain counters that merge by addition, so several processes can each keep their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

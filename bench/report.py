@@ -1,7 +1,5 @@
 """A comparison as tables for people: one per value size, the systems side by side."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict
 from typing import Any, Final, NamedTuple

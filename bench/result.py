@@ -1,7 +1,5 @@
 """The result of a comparison: single measurements, their summaries, and all of it as JSON."""
 
-from __future__ import annotations
-
 import os
 import platform
 import statistics
@@ -297,6 +295,6 @@ def _commit() -> str:
         answer = subprocess.run(
             command, cwd=root, capture_output=True, text=True, timeout=10, check=False
         )
-    except (FileNotFoundError, subprocess.TimeoutExpired):
+    except FileNotFoundError, subprocess.TimeoutExpired:
         return ""
     return answer.stdout.strip()

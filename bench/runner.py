@@ -1,7 +1,5 @@
 """What a worker process runs: its share of a case's clients, watchers and watches."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

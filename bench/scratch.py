@@ -4,8 +4,6 @@ A run that is killed removes nothing. Each therefore holds a lock in its directo
 lets go of when the process ends, however it does: a directory whose lock is free is left over.
 """
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import tempfile

@@ -4,8 +4,6 @@ Within half a minute of the last write a Racos node flushes its index, and Rocks
 all of it: seconds of CPU, which would count as that of whatever is measured at that moment.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from time import monotonic

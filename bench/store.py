@@ -5,8 +5,6 @@ compactions beside the puts; wait for the space to come back; count and page; ta
 backup; kill all nodes, start them, and wait for the first right answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
@@ -286,7 +284,7 @@ class _Visit:
         while True:
             try:
                 await self._compact()
-            except (ConnectionError, TimeoutError):
+            except ConnectionError, TimeoutError:
                 if monotonic() > deadline:
                     raise
                 await asyncio.sleep(_SPACE_EVERY_S)
@@ -355,7 +353,7 @@ class _Visit:
         request = rpc_pb2.RangeRequest(key=key_of(index)).SerializeToString()
         try:
             answer = await ask(self._cluster.endpoints()[-1], RANGE_PATH, request, _CALL_TIMEOUT_S)
-        except (ConnectionError, TimeoutError, OSError):
+        except ConnectionError, TimeoutError, OSError:
             return False
         response = rpc_pb2.RangeResponse.FromString(answer)
         numbers = [self._plan.keys * each + index for each in self._last_rounds]

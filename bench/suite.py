@@ -4,8 +4,6 @@ A part is a plan of its own. Its file is written when the part is complete, so t
 cut off loses one part at most, and each part can be measured when the machine is quiet.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Sequence

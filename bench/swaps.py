@@ -1,7 +1,5 @@
 """Guarded writes: a transaction that puts a key only if it is as its owner left it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.pb import rpc_pb2

@@ -3,8 +3,6 @@
 Both sync to disk before they acknowledge, run on one file system, and get the same space quota.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The results of a suite as a Markdown table, beside what the project wants to reach."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple

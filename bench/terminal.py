@@ -1,7 +1,5 @@
 """Plans carried out in a terminal: progress on stderr, the result on stdout and in files."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A cluster that asks callers who they are, and the token that the load's clients show it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

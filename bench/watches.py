@@ -1,7 +1,5 @@
 """What every user of watches needs: the request, its confirmation, and the events of an answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Watches opened and canceled on long streams: for what is new, or for events of the past."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Counters of network interfaces would hold the traffic of everybody on the machin
 connections that end at a cluster's ports hold its own, between nodes and with clients.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Collection, Iterator

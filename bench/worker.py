@@ -4,8 +4,6 @@ Speaks lines of JSON: reads a `Spec`, answers `ready`; reads `begin` and `end` (
 one clock for the whole machine), runs, reports progress, and ends with `result` or `error`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import resource

@@ -4,8 +4,6 @@ Requests are put together from constant pieces, because building a protobuf mess
 cost as much as the rest of the client. Values are random bytes, so that nobody can compress them.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 from typing import Final, NamedTuple, Protocol

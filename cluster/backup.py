@@ -3,8 +3,6 @@
 The flags of `restore` are those of `etcdutl snapshot restore`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from hashlib import sha256

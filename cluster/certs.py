@@ -1,7 +1,5 @@
 """`racos certs`: the certificates of a real cluster."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """The `racos` command. Only what it runs is imported: a node starts without the other commands."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """The commands of `racos` besides `serve`: local clusters, the demonstration, the bench."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import deque
@@ -194,7 +192,7 @@ def up(
         ran = [name for name in cluster.names if cluster.state(name) is not State.GONE]
         try:
             _start_and_report(cluster)
-        except (ClusterError, KeyboardInterrupt):
+        except ClusterError, KeyboardInterrupt:
             for name in cluster.names:
                 if name not in ran and cluster.state(name) is not State.GONE:
                     cluster.stop(name)

@@ -1,8 +1,6 @@
 """Calls to members, with etcdctl's options for certificates."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Annotated, Final, cast
 
 import typer
 
@@ -16,15 +14,13 @@ if TYPE_CHECKING:
     import grpc
 
 
-CaCert: TypeAlias = Annotated[str, typer.Option(envvar=CACERT, help="As for etcdctl.")]
-Cert: TypeAlias = Annotated[str, typer.Option(envvar=CERT, help="As for etcdctl.")]
-CertKey: TypeAlias = Annotated[str, typer.Option("--key", envvar=KEY, help="As for etcdctl.")]
-User: TypeAlias = Annotated[
+CaCert = Annotated[str, typer.Option(envvar=CACERT, help="As for etcdctl.")]
+Cert = Annotated[str, typer.Option(envvar=CERT, help="As for etcdctl.")]
+CertKey = Annotated[str, typer.Option("--key", envvar=KEY, help="As for etcdctl.")]
+User = Annotated[
     str, typer.Option(help="NAME or NAME:PASSWORD, if the cluster asks.", envvar="ETCDCTL_USER")
 ]
-Password: TypeAlias = Annotated[
-    str, typer.Option(help="As for etcdctl.", envvar="ETCDCTL_PASSWORD")
-]
+Password = Annotated[str, typer.Option(help="As for etcdctl.", envvar="ETCDCTL_PASSWORD")]
 
 
 ACCOUNT: Final = ("ETCDCTL_USER", "ETCDCTL_PASSWORD")

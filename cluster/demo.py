@@ -1,7 +1,5 @@
 """The demonstration of `make up`: etcdctl against every node of a running cluster."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

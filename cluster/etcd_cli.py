@@ -1,7 +1,5 @@
 """The `racos-etcd` command: a Racos node for launchers that expect a program called etcd."""
 
-from __future__ import annotations
-
 import os
 import sys
 

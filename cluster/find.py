@@ -1,8 +1,6 @@
 """Finds stock etcd and etcdctl: named, on PATH, or beside this Python (where the etcd extra puts
 them)."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """`racos fsck`: what a check of a data directory found, one line each, and how far it is."""
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

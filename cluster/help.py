@@ -1,7 +1,5 @@
 """How `--help` lists commands: at once, each with its whole sentence, however narrow it is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from typer.core import TyperGroup

@@ -1,7 +1,5 @@
 """Lets a command clear up when it is told to end, as it does after Ctrl-C."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import threading

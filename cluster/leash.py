@@ -4,8 +4,6 @@ A separate little program, because the setting must be made in the child before 
 Python code between fork and exec of a threaded process is not safe. Imports nothing of ours.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -1,7 +1,5 @@
 """Local clusters and the machine they are on: which of them run, and whose they are."""
 
-from __future__ import annotations
-
 import os
 import pwd
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`racos cluster add`, `remove` and `replace`: other members, as one does it with etcdctl."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """How commands print what they found."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 

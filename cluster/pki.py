@@ -1,7 +1,5 @@
 """Certificates of clusters: an authority, one certificate per member, and some for clients."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

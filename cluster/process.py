@@ -1,7 +1,5 @@
 """One local process, named by pid and start time, so that a recycled pid is never taken for it."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal
@@ -132,7 +130,7 @@ def _stat(pid: int) -> tuple[str, int] | None:
     """(state letter, start time in ticks) of a process; None if there is none."""
     try:
         text = Path(f"/proc/{pid}/stat").read_text(errors="replace")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     # The program's name stands in brackets and may hold anything; the fields come after the last.
     letter, *rest = text.rpartition(")")[2].split()

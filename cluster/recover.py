@@ -1,7 +1,5 @@
 """`racos recover`: a stopped node puts its log and index aside and begins without memory."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated

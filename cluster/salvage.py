@@ -1,7 +1,5 @@
 """`racos salvage`: what the remaining members of a cluster have left, as a backup."""
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

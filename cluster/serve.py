@@ -1,7 +1,5 @@
 """One node in this process: flags to configuration, configuration to a running server."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

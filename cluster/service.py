@@ -1,7 +1,5 @@
 """`racos service`: a member that systemd starts, watches over and starts again."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

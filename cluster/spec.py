@@ -1,7 +1,5 @@
 """What a local cluster consists of, and the file that remembers it: DIR/cluster.json."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os
@@ -205,7 +203,7 @@ def load(directory: Path) -> tuple[ClusterSpec, dict[str, Pid]]:
     path = directory / STATE_FILE
     try:
         record = json.loads(path.read_text())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise NoCluster(
             f"no cluster in {directory}: start one with "
             f"`racos cluster up --data-dir {shlex.quote(str(directory))}`"

@@ -1,10 +1,7 @@
 """`racos cluster status`: what each node of a local cluster is and does, as a table or as JSON."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
-from typing import TypeAlias
 
 from rich.console import Console
 from rich.table import Table
@@ -14,7 +11,7 @@ from .supervisor import LocalCluster, State
 _DISK_UNIT = 1024 * 1024
 _COLUMNS = 200  # the table takes what it needs; in less room, addresses would be cut
 
-Row: TypeAlias = dict[str, str | int | float | None]
+type Row = dict[str, str | int | float | None]
 
 
 def rows(cluster: LocalCluster) -> list[Row]:

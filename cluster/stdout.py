@@ -1,7 +1,5 @@
 """Standard output of a command, which may be a pipe without a reader, or on a full disk."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

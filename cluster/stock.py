@@ -1,7 +1,5 @@
 """Stock etcd on this machine, behind the same interface as Racos: for comparisons and oracles."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Sequence

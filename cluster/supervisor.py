@@ -4,8 +4,6 @@ Used by the command line, the tests and the bench, for Racos (`LocalCluster`) an
 (`cluster.stock.EtcdCluster`) alike.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import re
@@ -240,7 +238,7 @@ class Supervisor:
             response = connection.getresponse()
             body = response.read()
             return body if response.status == 200 else None
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None
         finally:
             connection.close()

@@ -1,7 +1,5 @@
 """`racos top`: what the members of a cluster do, as it changes."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys
@@ -11,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http.client import HTTPException
-from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 import typer
@@ -39,7 +37,7 @@ _LABEL: Final = re.compile(r'(?:grpc_method|le)="([^"]*)"')
 _MIB: Final = 1 << 20
 _WIDTH: Final = 140  # narrower, columns would be cut
 
-Row: TypeAlias = dict[str, str | int | float | None]
+type Row = dict[str, str | int | float | None]
 
 
 class Sample(NamedTuple):
@@ -112,7 +110,7 @@ class Watch:
         try:
             with opener.open(url, timeout=_ANSWER_SECONDS) as answer:
                 return read_sample(time.monotonic(), answer.read().decode())
-        except (OSError, UnicodeError, HTTPException):  # a mistyped address; not a member
+        except OSError, UnicodeError, HTTPException:  # a mistyped address; not a member
             return None
 
 

@@ -1,7 +1,5 @@
 """`racos put`, `get`, `del` and `tidy`: values of any size, from and to files and streams."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys
@@ -9,7 +7,7 @@ import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Annotated, Final, TextIO, TypeAlias
+from typing import IO, TYPE_CHECKING, Annotated, Final, TextIO
 
 import typer
 
@@ -29,8 +27,8 @@ _CHUNK_BYTES: Final = 1 << 20
 _READS_MAX: Final = 5  # of a value that is replaced, and compacted, while it is read
 _DENIED: Final = "etcdserver: permission denied"
 
-Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", help="Key.")]
-Endpoints: TypeAlias = Annotated[str, typer.Option(help="Members.", envvar="ETCDCTL_ENDPOINTS")]
+Key = Annotated[str, typer.Argument(metavar="KEY", help="Key.")]
+Endpoints = Annotated[str, typer.Option(help="Members.", envvar="ETCDCTL_ENDPOINTS")]
 _HERE: Final = "127.0.0.1:2379"
 
 

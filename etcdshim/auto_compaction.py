@@ -5,8 +5,6 @@ The others do if it is overdue: that one may answer and yet be far behind. Where
 once, the second compaction has nothing left to do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

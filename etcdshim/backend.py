@@ -4,8 +4,6 @@ The services speak the vocabulary of `racos.mvcc.command` and this Protocol; a n
 and so does the single-process memory backend (`etcdshim.memory_backend`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple, Protocol

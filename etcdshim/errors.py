@@ -3,8 +3,6 @@
 Clients compare the texts letter by letter, so they are never decorated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from enum import Enum, IntEnum

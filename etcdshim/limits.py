@@ -1,7 +1,5 @@
 """Every bound of the services in one place, with etcd's defaults where etcd has the same bound."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 KIB = 1024

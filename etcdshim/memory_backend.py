@@ -5,8 +5,6 @@ above `inline_limit` are handed out as coded values, so that the paths which loa
 the same as with the replicated backend.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -3,8 +3,6 @@
 The only module of the shim that knows the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -478,7 +476,7 @@ async def _tell_ready(node: Node, stop: asyncio.Event) -> None:
     while not stop.is_set():
         try:
             await _readable(node)
-        except (TimeoutError, Unavailable):
+        except TimeoutError, Unavailable:
             if not has_told:
                 log.warning("server.waiting for a majority of the members")
                 has_told = True

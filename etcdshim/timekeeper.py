@@ -7,8 +7,6 @@ Automatic compaction (etcdshim.auto_compaction) has samples of its own: they go 
 nobody sets, and begin anew with each start, as etcd's rules want it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable

@@ -6,8 +6,6 @@ deadline lets the others go first, and is served if time is left over. And calls
 other down: where together they would take too long, fewer begin.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator

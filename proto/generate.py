@@ -4,8 +4,6 @@ proto/etcd goes to etcdshim/pb, proto/racos to racos/pb. Each folder is given to
 name of its target package, so that the generated imports are right as they come out.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

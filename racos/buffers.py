@@ -1,11 +1,8 @@
 """Bytes in whatever holds them, and memory that is written before it is read."""
 
-from __future__ import annotations
-
 import ctypes
-from typing import TypeAlias
 
-Buffer: TypeAlias = bytes | bytearray | memoryview
+Buffer = bytes | bytearray | memoryview
 
 _from_string_and_size = ctypes.pythonapi.PyByteArray_FromStringAndSize
 _from_string_and_size.restype = ctypes.py_object

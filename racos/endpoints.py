@@ -1,7 +1,5 @@
 """Endpoints as etcdctl takes them, and how gRPC is to reach them."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import Final, NamedTuple
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """Why a node could not answer; the texts are what etcd says to its clients in the same case."""
 
-from __future__ import annotations
-
 
 class Unavailable(Exception):
     """The cluster could not answer; the outcome of a write is unknown. `text` is for the client."""

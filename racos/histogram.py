@@ -1,7 +1,5 @@
 """How often something took how long, for metrics: cheap to note, put in order when asked."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Names of hosts as people mistype them, such as 10.0..5."""
 
-from __future__ import annotations
-
 import socket
 
 

@@ -1,7 +1,5 @@
 """The end of listening, with no connection left half accepted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

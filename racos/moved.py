@@ -3,13 +3,12 @@
 Nothing is imported before somebody asks for it.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from pkgutil import resolve_name
 from types import ModuleType
+from typing import TypeVar
 
 __all__ = ["MOVED", "NAMES", "RETIRED", "find_moved", "find_name"]
 
@@ -47,10 +46,12 @@ _PACKAGES = {
     "etcdshim": "memory_backend=memory",
 }
 GRPC_UNKNOWN = 2  # a status code
+W = TypeVar("W")  # any watcher
 # In a module, by the name that programs know it by: what is elsewhere, or called otherwise, now.
 NAMES = {
     "etcdshim.asgi_wire": {"UNKNOWN": "racos.moved:GRPC_UNKNOWN"},
     "etcdshim.maintenance": {"ClusterService": "etcdshim.api.cluster:ClusterService"},
+    "etcdshim.watch_index": {"W": "racos.moved:W"},
     "racos.node.applier": {"Batch": "racos.node.requests.applier:DecidedBatch"},
     "racos.node.checkpoint": {"Keeper": "racos.node.log.checkpoint:StepObserver"},
     "racos.node.engines": {"QueueLibrary": "racos.node.engines:QueueCatalog"},

@@ -1,7 +1,5 @@
 """Log lines about what others do wrong: however often they try, one a minute for each matter."""
 
-from __future__ import annotations
-
 import logging
 from time import monotonic
 

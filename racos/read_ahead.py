@@ -5,13 +5,11 @@ writes wait behind it. So a member keeps as much under way as has lately come in
 one piece on a narrow way. Where the others are near, no piece begins before its turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 
 __all__ = ["Pipeline", "ReadAhead"]
 
@@ -21,8 +19,7 @@ PIECES_MAX: Final = 64  # begun and not taken, of a member; half as many of a re
 _TELLING_BYTES: Final = 128 << 10  # less says nothing of how wide the way is
 _WORK_SECONDS: Final = 0.02  # besides the trips; less than the wait until everybody is asked
 
-T = TypeVar("T")
-Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[], Coroutine[Any, Any, T]]
 
 
 class ReadAhead:
@@ -69,7 +66,7 @@ class ReadAhead:
             self._window = min(max(self._window, in_time), BYTES_MAX)
 
 
-class Pipeline(Generic[T]):
+class Pipeline[T]:
     """The pieces of one reader, in order. A failure is raised in its piece's turn. Close it."""
 
     __slots__ = ("_begun", "_common")

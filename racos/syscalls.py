@@ -6,8 +6,6 @@ that are to run anywhere, such as conda-forge's, are made with one of 2012.
 All raise OSError as those of `os` do, with ENOSYS if the system at hand lacks them too.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Files and their names, in the encodings that people's editors and shells choose."""
 
-from __future__ import annotations
-
 import codecs
 import os
 

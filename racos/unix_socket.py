@@ -1,7 +1,5 @@
 """Unix sockets for clients on the same machine: the file that a URL names, and listening there."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

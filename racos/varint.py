@@ -1,7 +1,5 @@
 """Numbers as protobuf writes them, for messages that are put together by hand."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _LATER_PLACES: Final = tuple(range(3, 10))  # 64 bits take ten bytes

@@ -1,7 +1,5 @@
 """Writes a file that somebody has named: it has its old content until the new one is whole."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Generator

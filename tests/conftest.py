@@ -1,7 +1,5 @@
 """What each process that runs tests needs: own ports, signals that work, quiet, quick nodes."""
 
-from __future__ import annotations
-
 import gc
 import inspect
 import os

@@ -3,8 +3,6 @@
 Asked by lines of JSON on its input, until that ends; answers each with a number.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

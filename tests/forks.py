@@ -5,8 +5,6 @@ imports is as ever. Members of one cluster come from different processes, so tha
 sets differently, as real ones do.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

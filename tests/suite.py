@@ -4,8 +4,6 @@ Those that start servers run two files at a time: more at once would be too slow
 about time. They wait a lot, and the tests that know no real time get the processors meanwhile.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

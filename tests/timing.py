@@ -5,8 +5,6 @@ again, twice at most (`--reruns` in setup.cfg), with no other test beside it; fo
 it is not. Assert first what may never be wrong, then the time.
 """
 
-from __future__ import annotations
-
 import fcntl
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence

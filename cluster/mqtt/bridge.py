@@ -1,7 +1,5 @@
 """Both directions of a bridge, from the first connection to the last acknowledgement."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -1,7 +1,5 @@
 """The command line of `racos mqtt`."""
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Errors of several tasks."""
 
-from __future__ import annotations
-
 __all__ = ["leaf"]
 
 

@@ -1,7 +1,5 @@
 """Messages become changes of keys, acknowledged to the broker when Racos has them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -11,8 +11,6 @@ A key is noted before its first message, and forgotten after the broker has ackn
 cleared. So no message can be left behind of which nothing is known.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Collection
@@ -154,7 +152,7 @@ def _position_of(entry: kv_pb2.KeyValue) -> Position:
     try:
         kept = json.loads(entry.value)
         return Position(int(kept["revision"]), bytes.fromhex(kept["prefix"]), str(kept["topic"]))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise ClusterError(
             f"key {entry.key.decode()} has no position of a bridge; delete it to send all keys anew"
         ) from None

@@ -5,8 +5,6 @@ acknowledges what comes in at once. Its callbacks have all that from paho, so th
 here. The versions that setup.cfg allows have them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

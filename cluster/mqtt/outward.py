@@ -1,7 +1,5 @@
 """Changes of keys become retained messages, each at least once, in order for each key."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable, Sequence

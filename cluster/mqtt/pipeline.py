@@ -1,7 +1,5 @@
 """Messages on their way to the broker: how many, in which order, and how far they have come."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

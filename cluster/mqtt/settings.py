@@ -1,7 +1,5 @@
 """What the options of `racos mqtt` say, checked before anything is connected."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Sequence
@@ -59,7 +57,7 @@ class Broker(NamedTuple):
             parts = urlsplit(url)
             port = parts.port
             check_host(parts.hostname or "")
-        except (ValueError, OSError):
+        except ValueError, OSError:
             raise ClusterError(wrong) from None
         rest = parts.path.strip("/") or parts.query or parts.fragment
         if parts.scheme not in _PORTS or not parts.hostname or rest or port == 0:

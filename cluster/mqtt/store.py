@@ -1,7 +1,5 @@
 """The members, for who can wait: a call goes on until it is answered, however long that takes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence

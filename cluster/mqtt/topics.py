@@ -4,8 +4,6 @@ A topic is UTF-8 without wildcards, control characters and NUL, and does not beg
 key has of these, and `%` itself, is written as %XX per byte.
 """
 
-from __future__ import annotations
-
 import re
 from hashlib import sha256
 from typing import Final, NamedTuple, Self

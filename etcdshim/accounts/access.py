@@ -4,8 +4,6 @@ A member may not have heard yet of the latest users and roles. So nobody is refu
 known here alone: first this member catches up with the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
@@ -130,7 +128,7 @@ class Access:
                 signed = self._signed(command, call)
             try:
                 return await self.send(signed, call)
-            except (OldAuthRevision, UserEmpty):  # something was changed while it was on its way
+            except OldAuthRevision, UserEmpty:  # something was changed while it was on its way
                 tries += 1
                 if tries == TRIES_MAX:
                     raise

@@ -1,7 +1,5 @@
 """What `--auth-token` asks for: `simple`, or `jwt,sign-method=..,pub-key=..,priv-key=..,ttl=..`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from etcdshim.accounts.tokens import SimpleTokens, Tokens

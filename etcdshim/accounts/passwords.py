@@ -1,19 +1,14 @@
 """Hashes of passwords: slow by design, so they are made and compared beside the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 import bcrypt
 
 from etcdshim.errors import Refusal
 from etcdshim.waiting import Bounds, Places
-
-T = TypeVar("T")
 
 COST = 10
 COST_MIN, COST_MAX = 4, 31
@@ -62,7 +57,7 @@ class Passwords:
         data = password.encode()[:BYTES_MAX]
         return bool(hashed) and await self._run(lambda: _fits(data, hashed), deadline)
 
-    async def _run(self, work: Callable[[], T], deadline: float | None = None) -> T:
+    async def _run[T](self, work: Callable[[], T], deadline: float | None = None) -> T:
         async with self._places.take(deadline):
             if self._is_closed:
                 raise Refusal.STOPPED.error()

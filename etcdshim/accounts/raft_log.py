@@ -1,7 +1,5 @@
 """What a request in etcd's log changes about users and roles."""
 
-from __future__ import annotations
-
 import bcrypt
 
 from etcdshim.accounts.passwords import BYTES_MAX, read_hash

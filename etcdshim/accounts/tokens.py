@@ -6,8 +6,6 @@ So any member can check a token, and a new password ends all of before. When a t
 each member knows for itself, until it restarts; of one that it has not seen, the age counts.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets

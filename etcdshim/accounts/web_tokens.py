@@ -4,8 +4,6 @@ A token is of the revision of users and roles at which it was made: after a chan
 no keys any more, and its client logs in again. PyJWT signs; only this kind of token needs it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -5,8 +5,6 @@ member that answered them in a row would be silent for seconds, to other members
 get a share of each turn of the loop, and the others wait in line (`etcdshim.waiting`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from time import perf_counter
 from typing import Final

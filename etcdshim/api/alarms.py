@@ -1,7 +1,5 @@
 """The Alarm call: list, raise and clear alarms."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ The lengths of coded values are known without their bytes. A member holds little
 memory, and a list of all of it would take far more than the member has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

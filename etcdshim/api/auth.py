@@ -1,7 +1,5 @@
 """The Auth service: logging in, and the users and roles that there are."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

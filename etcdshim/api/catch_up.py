@@ -4,8 +4,6 @@ A member that nobody waits at hears of writes late (`racos.node.peers.outbound`)
 of them as soon as the client does, so programs rely on it, though nothing promises it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

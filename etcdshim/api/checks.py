@@ -1,7 +1,5 @@
 """What etcd checks in a request before it looks at the store, in etcd's order."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import repeat
 

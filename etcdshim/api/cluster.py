@@ -1,7 +1,5 @@
 """Cluster: the members, and how one takes the place of another."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from urllib.parse import urlsplit

@@ -3,8 +3,6 @@
 Once it is decided all later writes wait for them, on every member; for one that is lost, for ever.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """From protobuf requests to commands of the state machine, and from its results to responses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from operator import attrgetter

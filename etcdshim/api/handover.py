@@ -1,9 +1,7 @@
 """Where a plain call meets the ordinary code: its messages, its handlers, and its errors."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from google.protobuf.message import DecodeError, Message
 
@@ -13,10 +11,8 @@ from etcdshim.rpc.unary import Answer, framed
 
 _PARSED_BYTES_MAX: Final = 16 << 10  # the handler parses again what is not taken
 
-M = TypeVar("M", bound=Message)
 
-
-def parsed(kind: type[M], message: bytes) -> M | None:
+def parsed[M: Message](kind: type[M], message: bytes) -> M | None:
     """None of one that is long, or damaged: the ordinary code has the words for that."""
     try:
         return kind.FromString(message) if len(message) < _PARSED_BYTES_MAX else None

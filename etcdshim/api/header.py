@@ -1,7 +1,5 @@
 """Response headers, and the check that every call passes first."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from etcdshim.backend import Backend

@@ -1,7 +1,5 @@
 """The standard gRPC health service: one service, the empty name, which serves until the end."""
 
-from __future__ import annotations
-
 import asyncio
 
 from etcdshim.errors import Refusal

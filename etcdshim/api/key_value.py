@@ -1,9 +1,6 @@
 """A key with its version as protobuf writes the API's KeyValue, without an object for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from racos.mvcc.command import CodedValue, KeyValue
 from racos.mvcc.encoding import CODED, RECORD_BYTES, decode_coded, record_fields
@@ -12,7 +9,7 @@ from racos.varint import SHORT, varint
 
 _SHORT_BYTES_MAX = 4096  # of key and value: so many are sooner copied twice than kept apart
 
-_Load: TypeAlias = Callable[[CodedValue], bytes | None]
+type _Load = Callable[[CodedValue], bytes | None]
 
 
 def bytes_of(kv: KeyValue, loaded: Mapping[CodedValue, bytes]) -> bytes:

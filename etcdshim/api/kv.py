@@ -1,7 +1,5 @@
 """The KV service: check as etcd does, hand the command to the backend, build the answer."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Places for calls whose answers take much memory: none is made faster than its client reads."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
 from math import inf

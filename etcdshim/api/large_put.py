@@ -4,9 +4,7 @@ protobuf copies a field into its own memory, and from there into a bytes object.
 cut from the message as it came, and protobuf sees the rest: a few bytes.
 """
 
-from __future__ import annotations
-
-from typing import Final, TypeAlias
+from typing import Final
 
 from etcdshim.pb import rpc_pb2 as pb
 from racos.varint import number_at
@@ -36,7 +34,7 @@ class LargePut:
         return self._rest.ByteSize() + 1 + (size.bit_length() + 6) // 7 + size
 
 
-AnyPut: TypeAlias = pb.PutRequest | LargePut
+AnyPut = pb.PutRequest | LargePut
 
 
 class PutDecoder:

@@ -1,7 +1,5 @@
 """The Lease service: grants, revocations, keep-alive streams, and what leases there are."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

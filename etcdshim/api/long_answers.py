@@ -3,12 +3,10 @@
 They are joined from bytes: protobuf's fields may come in any order, and lists in parts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from etcdshim.api import convert, key_value, long_work, values
 from etcdshim.api.repeated_lists import RepeatedLists
@@ -39,7 +37,7 @@ _RESPONSES: Final = b"\x1a"  # the field of a TxnResponse
 _KINDS: Final = {RangeResult: b"\x0a", DeleteResult: b"\x1a", TxnResult: b"\x22"}
 _PREVIOUS: Final = b"\x1a"  # the field of a DeleteRangeResponse
 
-_WithKeys: TypeAlias = RangeResult | DeleteResult | TxnResult
+_WithKeys = RangeResult | DeleteResult | TxnResult
 
 
 class _Piece(NamedTuple):

@@ -5,11 +5,9 @@ deadlines, if they are many. Lists wait only for those of about their size, so t
 crowd of clients that want everything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, nullcontext
-from typing import Final, TypeVar
+from typing import Final
 
 from etcdshim.api import answer_size, values
 from etcdshim.api.large_answers import LargeAnswers
@@ -31,9 +29,6 @@ _FEW_KEYS: Final = 32  # an answer of so many is made even for a client that has
 _KEY_SECONDS: Final = 20e-6
 _COUNTED_SECONDS_MAX: Final = 30.0
 _UNKNOWN_KEYS: Final = 1 << 30
-
-R = TypeVar("R", RangeResult, TxnResult)
-T = TypeVar("T")
 
 
 class LongLists:
@@ -57,7 +52,7 @@ class LongLists:
         keys = kvs.stored_bytes() // _KEY_BYTES
         return keys <= _FEW_KEYS or self._of(keys).is_free(call)
 
-    async def serve(
+    async def serve[R: (RangeResult, TxnResult), T](
         self,
         ranges: Iterable[Range],
         read: Callable[[], Awaitable[R]],
@@ -72,7 +67,7 @@ class LongLists:
             with values.keeping(self._backend):  # a compaction may come between its steps
                 return await answer(await read())
 
-    async def serve_short(
+    async def serve_short[R: (RangeResult, TxnResult), T](
         self,
         result: R,
         read: Callable[[], Awaitable[R]],

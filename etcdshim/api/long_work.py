@@ -1,10 +1,7 @@
 """Long work over the store in steps, between which everything else goes on."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
-from typing import TypeVar
 from weakref import WeakKeyDictionary
 
 from etcdshim.backend import Backend
@@ -15,7 +12,6 @@ from racos.mvcc.view import View
 
 KEYS_PER_STEP = 256  # about a millisecond
 
-T = TypeVar("T")
 
 _waiting: WeakKeyDictionary[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = (
     WeakKeyDictionary()
@@ -42,7 +38,7 @@ def _next(loop: asyncio.AbstractEventLoop, waiting: deque[asyncio.Future[None]])
         loop.call_soon(_next, loop, waiting)
 
 
-async def finish(steps: Steps[T]) -> T:
+async def finish[T](steps: Steps[T]) -> T:
     """The result of work that is done in steps."""
     try:
         while True:

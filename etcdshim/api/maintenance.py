@@ -1,7 +1,5 @@
 """Maintenance: Status, Defragment, Hash, HashKV, MoveLeader and Downgrade."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

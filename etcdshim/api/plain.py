@@ -9,8 +9,6 @@ Each route says whether the call, or all of a burst, is plain, and was taken. No
 for who it is, as this member may not know all yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple

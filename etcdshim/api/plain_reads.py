@@ -1,12 +1,10 @@
 """Plain calls that read (`etcdshim.api.plain`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from functools import partial
 from itertools import repeat
 from operator import attrgetter
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission
@@ -44,7 +42,7 @@ _GETS_MAX: Final = 4
 _RANGE_END: Final = attrgetter("range_end")
 
 # The answer to a transaction of these; None if a value is large, or it takes a wait.
-_Read: TypeAlias = Callable[[Sequence[Range]], bytes | None]
+type _Read = Callable[[Sequence[Range]], bytes | None]
 
 
 class PlainReads:

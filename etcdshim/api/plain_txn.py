@@ -4,8 +4,6 @@ Nearly all writes of an API server are swaps: put or delete the key if nobody ha
 read it. These are looked for first, and may be of any size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Plain calls that write (`etcdshim.api.plain`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ are refused before they are proposed, too: each would take space in every member
 refused when it is applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from etcdshim.backend import Backend, TooManyRequests, Unavailable
@@ -64,7 +62,7 @@ class Quota:
             return
         try:
             await self._backend.propose(AlarmSwitch(alarm, True))
-        except (Unavailable, TooManyRequests):
+        except Unavailable, TooManyRequests:
             return  # the write is refused all the same, and the next one tries again
 
 

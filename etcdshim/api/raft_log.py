@@ -1,7 +1,5 @@
 """What etcd's raft log asks of the store: entries to commands."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """RangeStream: a list in parts, so that neither side ever holds all of it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from functools import partial

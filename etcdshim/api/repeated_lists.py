@@ -4,8 +4,6 @@ To write out the keys takes most of such a list's time, so what was written is k
 the key and its whole record: nothing has to be told of a write, and nothing can be out of date.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import takewhile
 from typing import Final, cast

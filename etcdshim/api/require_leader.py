@@ -3,8 +3,6 @@
 Such a client would rather hear from another member than wait here for what cannot come.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """All services of etcd's API by path, over one backend."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 

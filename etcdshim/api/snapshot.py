@@ -1,7 +1,5 @@
 """The Snapshot call: one consistent revision of everything, as the file that etcd would send."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import aclosing
 from functools import partial

@@ -1,7 +1,5 @@
 """Fetches the bytes of coded values that a response needs, in one call to the backend."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial

@@ -2,8 +2,6 @@
 but for where values lie, which the API has no words for.
 """
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from importlib.resources import files
 from typing import Final

@@ -4,13 +4,11 @@ GET /console/places?key=HEX&revision=N, by whoever may read the key; JSON comes 
 this member knows, and asks nobody.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from urllib.parse import parse_qs
 
 from etcdshim.accounts.access import Access
@@ -27,7 +25,7 @@ __all__ = ["Find", "Places"]
 _JSON: Final = "application/json"
 _REVISION_MAX: Final = 2**63 - 1
 
-Find: TypeAlias = Callable[[CodedValue], dict[str, Any]]  # what is known of a coded value
+type Find = Callable[[CodedValue], dict[str, Any]]  # what is known of a coded value
 
 
 class Places:

@@ -1,7 +1,5 @@
 """Wakes whoever waits for a key to change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

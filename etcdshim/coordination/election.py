@@ -1,7 +1,5 @@
 """The Election service."""
 
-from __future__ import annotations
-
 from etcdshim.api import convert, values
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend

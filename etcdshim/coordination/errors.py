@@ -1,10 +1,8 @@
 """The errors of the services that etcd runs on a client of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import wraps
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from google.protobuf.message import Message
 
@@ -19,23 +17,18 @@ class _Service(Protocol):
     _backend: Backend
 
 
-_S = TypeVar("_S", bound=_Service)
-_Request = TypeVar("_Request", bound=Message)
-_Answer = TypeVar("_Answer", bound=Message)
-
-
 def unknown(text: str) -> GrpcError:
     return GrpcError(int(Code.UNKNOWN), text)
 
 
-def with_unknown_code(
-    method: Callable[[_S, _Request, Call], Awaitable[_Answer]],
-) -> Callable[[_S, _Request, Call], Coroutine[Any, Any, _Answer]]:
+def with_unknown_code[S: _Service, Request: Message, Answer: Message](
+    method: Callable[[S, Request, Call], Awaitable[Answer]],
+) -> Callable[[S, Request, Call], Coroutine[Any, Any, Answer]]:
     """A handler whose errors keep their text and lose their code, as those that etcd's own client
     brings back do. Programs tell them by the text."""
 
     @wraps(method)
-    async def handler(service: _S, request: _Request, call: Call) -> _Answer:
+    async def handler(service: S, request: Request, call: Call) -> Answer:
         check_call(call, service._backend)
         try:
             return await method(service, request, call)

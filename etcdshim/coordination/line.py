@@ -5,8 +5,6 @@ recipes (etcdctl lock, the concurrency package of Go's client) use the same keys
 one line.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The Lock service."""
 
-from __future__ import annotations
-
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend
 from etcdshim.coordination.errors import unknown, with_unknown_code

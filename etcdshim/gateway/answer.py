@@ -1,7 +1,5 @@
 """A gRPC answer on its way out as JSON: results, errors and their HTTP status."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

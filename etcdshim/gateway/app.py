@@ -5,8 +5,6 @@ others: the same handlers, limits, deadlines and counts. Only the certificate of
 count, as for etcd: whoever calls says so with a token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from http import HTTPStatus

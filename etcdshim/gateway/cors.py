@@ -1,7 +1,5 @@
 """Lets pages of other origins use plain HTTP and JSON, as `--cors` says."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -5,8 +5,6 @@ know, and refuses what is not base64, where `json_format` would store something 
 Answers are written here, which is much quicker: etcd's have few types of fields.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 import re

@@ -1,7 +1,5 @@
 """Which path of the gateway is which gRPC method."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 

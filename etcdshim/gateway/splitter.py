@@ -1,7 +1,5 @@
 """Cuts a body that goes on and on into the JSON objects it is made of. Sans-I/O."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

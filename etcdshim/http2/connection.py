@@ -5,8 +5,6 @@ no task, no queue and no event per call. Everything else is an ASGI request with
 What the handlers of one read send is joined into one write.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from struct import Struct

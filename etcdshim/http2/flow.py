@@ -1,7 +1,5 @@
 """What one stream still has to send, and how much its peer takes (RFC 9113 section 5.2)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

@@ -1,7 +1,5 @@
 """HTTP/2 frames (RFC 9113 section 4 and 6): numbers, packing, and the checks of their layout."""
 
-from __future__ import annotations
-
 import struct
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The head of a request: decoded and checked once, however often a client repeats its bytes."""
 
-from __future__ import annotations
-
 from asyncio import BaseTransport
 from functools import lru_cache
 from typing import Any, Final

@@ -6,8 +6,6 @@ byte, and a block that leaves the dynamic table alone means the same until the t
 and the static table are those of the `hpack` library.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from hpack.huffman_table import (

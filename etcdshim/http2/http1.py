@@ -3,8 +3,6 @@
 Requests are read and answers written elsewhere; this adds the event loop, ASGI and the bounds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Any, Final, cast

@@ -1,7 +1,5 @@
 """One answer of HTTP/1.1 as bytes: its head, and its body in the form that the head promises."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from http.client import responses

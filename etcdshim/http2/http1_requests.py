@@ -5,8 +5,6 @@ same few heads again and again, with other lengths: these are known from then on
 only have to be counted.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 from typing import Final, NamedTuple

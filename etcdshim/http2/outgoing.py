@@ -3,8 +3,6 @@
 All that the handlers of one read, or of one turn of the loop, send is joined into one write.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections.abc import Sequence

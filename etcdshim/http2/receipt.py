@@ -1,7 +1,5 @@
 """Finds out that a client has read all that it was sent: it answers a PING that came behind it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Accepts connections, finds out which protocol they speak, and ends them when the server stops."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

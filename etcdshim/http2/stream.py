@@ -4,8 +4,6 @@ An application that knows this server finds the stream itself in the scope's ext
 without ASGI's events, and the tasks that wait for them, whenever nothing has to wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

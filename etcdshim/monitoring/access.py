@@ -1,7 +1,5 @@
 """Under which names plain HTTP may be asked: etcd's `--host-whitelist`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """Answers of plain HTTP that are there as a whole."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Final

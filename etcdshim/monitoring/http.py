@@ -3,8 +3,6 @@
 Paths, answers and texts are etcd's, down to what Go's HTTP library says of an unknown path.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

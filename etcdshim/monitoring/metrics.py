@@ -3,8 +3,6 @@
 What they say of a member's state is in `racos.node.monitoring.etcd_metrics`.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 from collections import Counter

@@ -1,7 +1,5 @@
 """Paths with needless slashes or dots, as from a base URL that ends in one: etcd redirects them."""
 
-from __future__ import annotations
-
 import posixpath
 from http import HTTPStatus
 from typing import Final

@@ -1,7 +1,5 @@
 """GET /racos/revision?at=TIME: which revision was current then, for those who may read."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable
@@ -69,7 +67,7 @@ def time_of(query: bytes) -> float:
         time = datetime.fromisoformat(_PLUS.sub("+", text))
         if time.tzinfo is not None:
             return time.astimezone(UTC).timestamp()  # or there is no such year there
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     example = f"{PATH}?at=2026-12-18T01:00Z"
     raise GrpcError(int(Code.INVALID_ARGUMENT), f"racos: want a time and its zone: {example}")

@@ -1,7 +1,5 @@
 """Tells the service manager how this process is: systemd's protocol for units of Type=notify."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

@@ -4,8 +4,6 @@ Runs on any ASGI server that speaks HTTP/2 and offers the trailers extension. Ou
 hands unary calls to `unary` instead, which costs less.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

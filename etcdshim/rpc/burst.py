@@ -6,11 +6,9 @@ and are answered together. Whatever else happens, a client that leaves, a deadli
 its calls apart: from there on each is the `UnaryCall` that it would have been.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from etcdshim.rpc.call import Call
 from etcdshim.rpc.unary import Answer, Answerer, UnaryCall, UnaryCalls
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
     from etcdshim.http2.head import Head
 
 CALLS_MIN: Final = 3  # fewer are served sooner one by one
-Answers: TypeAlias = Sequence[Answer | Answerer | None]
+type Answers = Sequence[Answer | Answerer | None]
 
 
 class Burst(Call):

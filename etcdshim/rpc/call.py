@@ -1,7 +1,5 @@
 """What a service sees of a call: its metadata and deadline, and for streams both directions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,13 +1,10 @@
 """What went through a server's connections and calls, counted where it passes, for metrics."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
-from typing import TypeAlias
 
 # Is told of calls that have ended: their path, the seconds that each took, how many they are.
-Durations: TypeAlias = Callable[[str, float, int], None]
+type Durations = Callable[[str, float, int], None]
 
 
 class Traffic:

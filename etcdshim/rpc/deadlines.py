@@ -6,8 +6,6 @@ which costs a set insertion and a removal. Only a call still running when its bu
 attention. All others are in one set, which is looked through every second.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from itertools import chain

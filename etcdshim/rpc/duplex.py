@@ -1,12 +1,10 @@
 """The two directions of a stream whose answers mostly leave at once, with `Stream.send_now`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeAlias
+from typing import Any
 
-_Direction: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
+type _Direction = Callable[[], Coroutine[Any, Any, None]]
 
 
 class Duplex:

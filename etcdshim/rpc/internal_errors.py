@@ -1,7 +1,5 @@
 """Failures that nobody foresaw: the log names the cause in one line, clients get etcd's words."""
 
-from __future__ import annotations
-
 import logging
 from traceback import extract_tb
 from typing import Final

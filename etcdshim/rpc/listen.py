@@ -1,7 +1,5 @@
 """Serves gRPC, and plain HTTP beside it, on client URLs in the running event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging
@@ -10,7 +8,7 @@ import socket
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from etcdshim.http2.server import BACKLOG, Server
@@ -23,7 +21,7 @@ from racos.tls.stream import TlsStream
 from racos.unix_socket import listening, socket_path
 
 _WILDCARDS = ("0.0.0.0", "::")
-_Address: TypeAlias = tuple[str, int | None]  # host and port, or the path of a Unix socket
+type _Address = tuple[str, int | None]  # host and port, or the path of a Unix socket
 _PROBES = 4  # may be lost but one
 _KEEPALIVE_SECONDS_MAX = 32767  # of Linux
 _log = logging.getLogger(__name__)

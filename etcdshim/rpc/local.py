@@ -1,7 +1,5 @@
 """Unary calls that come by another way than gRPC, and are served as if they had come by that."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple, cast

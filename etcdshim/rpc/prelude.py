@@ -5,8 +5,6 @@ whatever else happens (a second request, a failure, no room for the answer, or j
 by), the handler can begin as if there had been no prelude.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from time import perf_counter

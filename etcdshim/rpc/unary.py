@@ -6,12 +6,10 @@ only await futures (no asyncio.timeout, no task groups); its deadline is the ove
 Requests that are plain, which nearly all are, need no handler: see `UnaryCall`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from etcdshim.http2.frames import INTERNAL_ERROR
 from etcdshim.rpc.call import Call, InParts, Reply, Unary, parse
@@ -36,10 +34,10 @@ if TYPE_CHECKING:
     from etcdshim.rpc.asgi import GrpcApp
 
 JOINED_BYTES_MAX = 64 * 1024  # of an answer; a longer one is sent in parts, without a copy
-Answer: TypeAlias = bytes | list[bytes]  # framed; a long one in parts
+type Answer = bytes | list[bytes]  # framed; a long one in parts
 # Or a coroutine that makes it; or None, if the call was given to the backend once more.
-Answering: TypeAlias = Answer | Coroutine[Any, Any, Answer] | None
-Answerer: TypeAlias = Callable[["UnaryCall", Any], Answering]
+type Answering = Answer | Coroutine[Any, Any, Answer] | None
+type Answerer = Callable[[UnaryCall, Any], Answering]
 PARSE_ERROR = "grpc: error unmarshalling request"
 NO_REQUEST = "cardinality violation: received no request message from non-client-streaming RPC"
 TWO_REQUESTS = (

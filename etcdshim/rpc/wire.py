@@ -4,8 +4,6 @@ Sans-I/O: bytes in, bytes or errors out. The status texts are those that grpc-go
 because tools and people match on them.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping

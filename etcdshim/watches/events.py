@@ -4,11 +4,8 @@ An answer is the concatenation of its fields, so what differs between watchers (
 what does not (header, events) are encoded apart and joined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
-from typing import TypeAlias
 
 from etcdshim.api import key_value, values
 from etcdshim.api.long_work import others_first
@@ -85,7 +82,7 @@ class SharedEvent:
         return field
 
 
-Form: TypeAlias = tuple[SharedEvent, bool]  # whether with the previous value
+type Form = tuple[SharedEvent, bool]  # whether with the previous value
 
 
 async def encode_all(forms: Sequence[Form], backend: Backend) -> None:

@@ -1,7 +1,5 @@
 """Reads history, a bounded piece at a time, for watchers that are behind."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence

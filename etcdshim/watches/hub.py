@@ -16,12 +16,10 @@ revisions are joined, as for a watcher that is behind: the work is the sum of ev
 not their product.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend
@@ -49,7 +47,7 @@ _JOINED_BYTES = 256 << 10
 _BACKLOG_MAX = 20_000
 
 # By a group of the index: the group, and the events within its span.
-_Gathered: TypeAlias = "dict[int, tuple[dict[Watcher, None], list[SharedEvent]]]"
+type _Gathered = dict[int, tuple[dict[Watcher, None], list[SharedEvent]]]
 
 
 class Watchers(NamedTuple):

@@ -6,21 +6,16 @@ greatest end (an interval tree without nodes); spans without an end are ordered 
 to the key match. New spans wait in a short list, so that a rebuild serves many of them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Iterator
-from typing import Generic, TypeAlias, TypeVar
-
-W = TypeVar("W")
 
 # (first key, end): end None is the first key alone, b"" is no end at all.
-Span: TypeAlias = tuple[bytes, bytes | None]
+type Span = tuple[bytes, bytes | None]
 
 _FRESH_MIN = 32  # new spans looked through one by one before a rebuild
 
 
-class WatcherIndex(Generic[W]):
+class WatcherIndex[W]:
     """Watchers by the span of keys they watch. A watcher is hashable and added once."""
 
     __slots__ = ("_keys", "_open", "_open_starts", "_spans")
@@ -70,7 +65,7 @@ class WatcherIndex(Generic[W]):
         return found
 
 
-def _discard(groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> bool:
+def _discard[W](groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> bool:
     """Remove a watcher from a group; True when that was its last and the group is gone."""
     group = groups.get(name)
     if group is None or watcher not in group:
@@ -82,7 +77,7 @@ def _discard(groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> boo
     return True
 
 
-class _SpanTree(Generic[W]):
+class _SpanTree[W]:
     """Spans with an end. Groups that ran empty stay in the tree until the next rebuild."""
 
     __slots__ = ("_empty", "_fresh", "_greatest_ends", "_groups", "_tree")

@@ -6,8 +6,6 @@ them would ever catch up. So streams that wait with positions near each other ar
 The more there are, the more wait, and the less each costs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The Watch service: one session per stream, one hub for all of them."""
 
-from __future__ import annotations
-
 from etcdshim.accounts.access import Access
 from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call

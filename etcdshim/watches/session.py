@@ -5,8 +5,6 @@ on: the created answer before the watcher's first event, no event after the canc
 progress notice behind every event up to its revision.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import deque
@@ -14,7 +12,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TypeAlias
 
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission, values
@@ -63,7 +60,7 @@ _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual p
 _CREATED = pb.WatchResponse(created=True).SerializeToString()
 _CANCELED = pb.WatchResponse(canceled=True).SerializeToString()
 
-_Entry: TypeAlias = bytes | Answer | None  # the last: the next messages of the pipeline, if any
+_Entry = bytes | Answer | None  # the last: the next messages of the pipeline, if any
 
 
 class WatchSession:

@@ -1,7 +1,5 @@
 """Users and roles as etcd keeps them in its database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from racos.mvcc.auth.commands import Accounts, Permission, PermissionKind, User

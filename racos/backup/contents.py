@@ -4,8 +4,6 @@ Bytes are etcd's own, so that its tools find in a file from here what they would
 theirs. The schema is that of etcd 3.5, which 3.6 reads, too, and brings up to date by itself.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from struct import Struct

@@ -5,8 +5,6 @@ differ. The store goes by the newest rules. A wrong guess would lose an acknowle
 one that was refused, and give all later ones other revisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain

@@ -4,8 +4,6 @@ The draft is inside the data directory, as that may be a mounted volume or a lin
 be renamed to. The identity moves last: without it, a directory with a draft is not a member's yet.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a file is that was given for a backup, if it is none: told before anything is checked."""
 
-from __future__ import annotations
-
 from racos.backup.pages import BadMeta, parse_meta
 
 HEAD_BYTES = 512  # of the file, enough to tell

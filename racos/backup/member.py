@@ -1,7 +1,5 @@
 """What a member of an etcd cluster left on its disk. It is only read."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

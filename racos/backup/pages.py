@@ -6,11 +6,9 @@ behind it (`overflow`). Integers are little-endian. A leaf's or branch's element
 page's header, keys and values behind them, each element saying how far from itself its key begins.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 __all__ = [
     "BRANCH",
@@ -71,7 +69,7 @@ class Entry(NamedTuple):
     is_bucket: bool = False
 
 
-Element: TypeAlias = tuple[bytes, bytes, bool]  # an Entry, or for less its fields
+type Element = tuple[bytes, bytes, bool]  # an Entry, or for less its fields
 
 
 class BadMeta(Exception):

@@ -6,8 +6,6 @@ an error that names the page, and a tree that bites its own tail ends at the fir
 again. The bytes of keys and values have no checksum.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from types import TracebackType

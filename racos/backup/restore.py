@@ -12,8 +12,6 @@ ids cannot tell them apart: with the old token and URLs, the new cluster has tho
 The files get their places when they are complete, so nobody starts from what a crash leaves.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

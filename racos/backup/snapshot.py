@@ -6,8 +6,6 @@ goes on. Held at once are the names of the versions, one group of values (a few,
 members), and one open page per level of the tree.
 """
 
-from __future__ import annotations
-
 import asyncio
 import marshal
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
@@ -98,7 +96,7 @@ class Snapshot:
                 layout.add_length(key, len(value))
         self._size = layout.finish()
 
-    async def blocks(self) -> AsyncGenerator[bytes, None]:
+    async def blocks(self) -> AsyncGenerator[bytes]:
         """The file in blocks of at most 32 KiB; the last one is the SHA-256 of all before it.
 
         Raises what loading a value raises: a value that cannot be had ends the backup.
@@ -155,7 +153,7 @@ class Snapshot:
             return entries(bucket, self._facts)
         return [(self._ghost, GHOST)] if self._ghost else []
 
-    async def _pages(self) -> AsyncGenerator[bytes, None]:
+    async def _pages(self) -> AsyncGenerator[bytes]:
         assert self._size is not None
         writer = Writer(self._size)
         for bucket in BUCKETS:
@@ -191,7 +189,7 @@ class Snapshot:
             for kv, sub in zip(versions, subs, strict=True)
         ]
         values = [kv.value if isinstance(kv.value, bytes) else loaded[kv.value] for kv in versions]
-        encoded = list(map(encode_version, versions, values))
+        encoded = list(map(encode_version, versions, values, strict=True))
         await self._pause()
         writer.add_all(keys, encoded)
         await self._pause()

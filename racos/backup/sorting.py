@@ -4,8 +4,6 @@ Only names are kept: the revision, how long the entry will be, and the key, pack
 bytes and the key for each version; the versions themselves are looked up when their turn comes.
 """
 
-from __future__ import annotations
-
 import marshal
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -4,15 +4,13 @@ Everything in it is checked before it is handed out, and what does not fit is an
 the place. Refused in etcd's words where etcd refuses it, too.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable, Iterator
 from hashlib import sha256
 from struct import Struct
 from types import TracebackType
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from google.protobuf.message import DecodeError, Message
 
@@ -32,8 +30,6 @@ _SECTOR_BYTES = 512  # a database is a multiple of it; what is left over is the 
 _COPY_BYTES = 1 << 20
 _REVISION = Struct(">QcQ")
 _REVISION_MAX = (1 << 63) - 1
-
-_Parsed = TypeVar("_Parsed", bound=Message)
 
 
 class BackupError(Exception):
@@ -218,7 +214,9 @@ class Source:
                 return main, is_tombstone
         raise self._bad(f"{key.hex()} is no revision")
 
-    def _message(self, kind: Callable[[], _Parsed], data: bytes, what: str) -> _Parsed:
+    def _message[Parsed: Message](
+        self, kind: Callable[[], Parsed], data: bytes, what: str
+    ) -> Parsed:
         message = kind()
         try:
             message.ParseFromString(data)

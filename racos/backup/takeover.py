@@ -6,8 +6,6 @@ their places when they are complete, the identity last, so that what a crash lea
 or done again. A note says how far etcd was, so that nobody misses what it is told after that.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import shutil
@@ -89,7 +87,7 @@ def _compare(target: Path, read: _Read) -> str:
                 return ""
         if not read(read_tail(target / "member" / "wal", note["index"]).requests).commands:
             return ""
-    except (BadDatabase, BadLog, DecodeError, FileNotFoundError, ValueError):
+    except BadDatabase, BadLog, DecodeError, FileNotFoundError, ValueError:
         pass  # so much was written that the log begins later, or nobody can tell
     raise BackupError(
         f"{target}: etcd was used again after its data was taken over, and what it was told since "

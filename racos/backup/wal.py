@@ -4,8 +4,6 @@ Files follow each other, each beginning with the checksum of all before it and n
 begins with. A record is a length, a `Record` and padding to 8 bytes; behind the last one are zeros.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 from pathlib import Path

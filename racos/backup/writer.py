@@ -5,8 +5,6 @@ what is held is one open page per level. Only the metas come before what they na
 same entries are fed twice: first their lengths, to a `Layout` that counts pages; then whole.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, repeat
@@ -101,7 +99,9 @@ class Layout:
         self, keys: Sequence[bytes], lengths: Iterable[int], entries: Sequence[Element]
     ) -> None:
         """A leaf takes as many as fit into a page, and one at least."""
-        assert all(map(lt, (self._last_key, *keys), keys)), "keys come in order, and are not empty"
+        assert all(map(lt, (self._last_key, *keys), keys, strict=False)), (
+            "keys come in order, and are not empty"
+        )
         sizes = [ELEMENT_BYTES + len(key) + size for key, size in zip(keys, lengths, strict=True)]
         ends, start = list(accumulate(sizes, initial=0)), 0
         while start < len(keys):

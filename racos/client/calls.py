@@ -1,7 +1,5 @@
 """One call to the cluster, as the rest of the client sees it, and how often it is tried."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from typing import Any, Protocol

@@ -1,13 +1,11 @@
 """What a write does, and on which conditions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from etcdshim.pb import rpc_pb2 as pb
 
-Text: TypeAlias = str | bytes
+Text = str | bytes
 
 
 def encoded(text: Text) -> bytes:
@@ -89,8 +87,8 @@ class Held(NamedTuple):
         return (kv.kvs[0].create_revision if kv.kvs else 0) == self.created
 
 
-Operation: TypeAlias = Put | Delete | Attach
-Condition: TypeAlias = Unchanged | Held
+Operation = Put | Delete | Attach
+Condition = Unchanged | Held
 
 
 class Change(NamedTuple):

@@ -1,14 +1,12 @@
 """The client: what programs call. Its parts do the work."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from datetime import datetime
 from types import TracebackType
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 
 from etcdshim.pb import rpc_pb2 as pb
 from racos.client import locks
@@ -28,8 +26,6 @@ from racos.client.upload import PATIENCE, Parts, Upload, fits
 from racos.client.watch import Event, follow
 from racos.client.writer import Writer
 from racos.tls.client import ClientTls
-
-T = TypeVar("T")
 
 MARKERS = "racos.client/writes/"
 _LONGEST_PAUSE = 0.5  # seconds between two tries of a session
@@ -180,7 +176,7 @@ class Client:
     def session(self) -> Session:
         return Session(self._reader, self._writer, self._timeout)
 
-    async def atomically(self, body: Callable[[Session], Awaitable[T]], *, tries: int = 20) -> T:
+    async def atomically[T](self, body: Callable[[Session], Awaitable[T]], *, tries: int = 20) -> T:
         """Run `body` with a session and commit it; after a conflict again, with a new session.
         Raises the last conflict when all tries had one, and what `commit` raises otherwise."""
         pause = 0.005
@@ -190,7 +186,7 @@ class Client:
                 result = await body(session)
                 await session.commit()
                 return result
-            except (Conflict, Compacted):
+            except Conflict, Compacted:
                 if not left:
                     raise
             await asyncio.sleep(random.uniform(0, pause))

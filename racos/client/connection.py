@@ -3,8 +3,6 @@
 Nothing is sent on a connection that does not stand, so `Unsent` needs no reading of error texts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import ssl

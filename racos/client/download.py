@@ -1,7 +1,5 @@
 """Reads a value of any size, piece by piece, as it was at one revision."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator

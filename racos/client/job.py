@@ -4,18 +4,14 @@ A KeyboardInterrupt can leave the lock of a `concurrent.futures.Future` taken, a
 waits for it for ever. A `SimpleQueue` cannot be interrupted half-way.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from concurrent.futures import CancelledError
 from queue import SimpleQueue
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-class Job(Generic[T]):
+class Job[T]:
     """`start` and `cancel` are for the loop to call, `result` for the caller."""
 
     def __init__(self, work: Coroutine[Any, Any, T]) -> None:

@@ -1,7 +1,5 @@
 """Leases that renew themselves and tell when they are lost."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from contextlib import suppress
@@ -141,7 +139,7 @@ class Lease:
                 async with asyncio.timeout_at(begun + seconds):
                     await stream.write(pb.LeaseKeepAliveRequest(ID=self.id))
                     answer = await stream.read()
-        except (Unsent, NoAnswer, Rejected):
+        except Unsent, NoAnswer, Rejected:
             return
         finally:
             leaving.cancel()

@@ -11,8 +11,6 @@ happens. If this was first, or the claim had ended before, the manifest is never
 makes a claim twice.
 """
 
-from __future__ import annotations
-
 from etcdshim.pb import rpc_pb2 as pb
 from racos.client.changes import Change, Delete, Unchanged, end_of
 from racos.client.manifest import VALUES, Group, Manifest, group_of, is_manifest

@@ -4,8 +4,6 @@ A place in the line is a key NAME/LEASE; whose key is the oldest has its turn. J
 this client, so a member that fails meanwhile costs nobody the place.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack, aclosing, suppress
 from types import TracebackType

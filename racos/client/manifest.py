@@ -4,8 +4,6 @@ The pieces are ordinary keys. Their names begin with the user's key, so that who
 write keys that begin with `app/` can be given the same right to their pieces.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple, Self
 

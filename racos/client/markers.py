@@ -5,8 +5,6 @@ transaction. So of everything that names this marker and this base, one thing at
 effect, and the marker says which. docs/client.md has the whole argument.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from typing import NamedTuple, Self

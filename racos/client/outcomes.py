@@ -4,8 +4,6 @@ A write either returns `Committed`, or raises `NotExecuted` (it never took effec
 or `Unknown` (it may have taken effect, or may yet; its key tells later which).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

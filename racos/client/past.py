@@ -3,8 +3,6 @@
 Each has noted for itself what was current when, and knows nothing of the time when it was down.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

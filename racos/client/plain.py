@@ -3,8 +3,6 @@
 An event loop in a thread of its own does the work, so leases renew while the script is busy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator, Sequence
@@ -12,7 +10,7 @@ from concurrent.futures import CancelledError
 from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import datetime
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from racos.client import client as async_client
 from racos.client.changes import Condition, Operation, Text
@@ -32,7 +30,6 @@ from racos.tls.client import ClientTls
 
 __all__ = ["Client", "PlainSession"]
 
-T = TypeVar("T")
 
 _END_SECONDS = 5.0  # for what is cancelled to clear up
 
@@ -139,7 +136,7 @@ class Client:
             self._thread.join()
             loop.close()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine of the async client. Who is interrupted cancels it."""
         job = Job(work)
         try:
@@ -219,7 +216,7 @@ class Client:
     def session(self) -> PlainSession:
         return PlainSession(self, self._client.session())
 
-    def atomically(self, body: Callable[[PlainSession], T], *, tries: int = 20) -> T:
+    def atomically[T](self, body: Callable[[PlainSession], T], *, tries: int = 20) -> T:
         async def in_thread(session: Session) -> T:
             # Where it may wait for this loop.
             return await asyncio.to_thread(body, PlainSession(self, session))
@@ -271,7 +268,7 @@ class Client:
         start = start or self.next_revision(key)
         return self.iterate(self._client.watch(key, prefix=prefix, start=start))
 
-    def iterate(self, source: AsyncGenerator[T]) -> Iterator[T]:
+    def iterate[T](self, source: AsyncGenerator[T]) -> Iterator[T]:
         """Go through what the async client gives."""
 
         async def following() -> T | None:

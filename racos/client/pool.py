@@ -4,8 +4,6 @@ They hang on a lease that is not renewed but replaced in time. So nothing need b
 marker is there for `memory` seconds at least after the last write that used it began.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from typing import NamedTuple
@@ -92,7 +90,7 @@ class Pool:
             try:
                 request = pb.LeaseRevokeRequest(ID=lease.id)
                 await self._calls.call("LeaseRevoke", request, CLOSE_SECONDS)
-            except (Unsent, Rejected, NoAnswer):
+            except Unsent, Rejected, NoAnswer:
                 return  # it ends by itself
 
 

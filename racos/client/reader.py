@@ -1,7 +1,5 @@
 """Reads, which may be repeated freely."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from google.protobuf.message import Message

@@ -1,7 +1,5 @@
 """Optimistic sessions: read, stage, commit, or learn what conflicted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from etcdshim.pb import rpc_pb2 as pb

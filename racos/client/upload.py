@@ -11,8 +11,6 @@ and cannot happen afterwards; if it did in between, the piece is gone, and is mi
 counted before the manifest is written.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Coroutine, Generator, Sequence

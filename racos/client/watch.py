@@ -1,7 +1,5 @@
 """Watches that go on after a failure where they were: no event is lost, none comes twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import NamedTuple
@@ -58,7 +56,7 @@ async def follow(
                         yield Seen(events, start - 1)
         except Rejected as refused:
             raise Refused(str(refused)) from None
-        except (Unsent, NoAnswer):
+        except Unsent, NoAnswer:
             pass
         await asyncio.sleep(pause)
         pause = min(2 * pause, LONGEST_PAUSE)

@@ -1,7 +1,5 @@
 """Writes that take effect once or not at all, and tell which."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -185,7 +183,7 @@ class Writer:
         """A later copy was refused; the first one may still be on its way."""
         try:
             done = await self._settle(key, tries)
-        except (Unavailable, Refused, Forgotten):
+        except Unavailable, Refused, Forgotten:
             raise Unknown(key, refusal) from None
         if done is None:
             raise Refused(refusal)

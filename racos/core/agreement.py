@@ -4,8 +4,6 @@ coverage.
 Effects leave through the outbox; fragments this replica lacks are asked of the node (`rebuilds`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ that no slot is part of: `stamp * n + lane` of the replica that took it, so that
 is the order of queues.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 NONE: Final = -1  # the name of no batch

@@ -4,8 +4,6 @@ A keyed hash, not a stored generator: no state to lose, nothing to diverge (Rabi
 reseeds one generator with a constant, which any scheduler can predict).
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 

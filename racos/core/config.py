@@ -16,8 +16,6 @@ others decide without a vote while it is gone. One member may take the place of 
 see `racos.core.generations`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a replica hands to whoever drives it: effects to carry out, and history for those behind."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from racos.core.config import Change

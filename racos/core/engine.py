@@ -5,8 +5,6 @@ name batches: for lanes their slots, which are also their order; for the queue e
 AppliedRecord and a Chunk say which batch is in which slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Protocol
 

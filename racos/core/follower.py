@@ -5,8 +5,6 @@ later. It has no lane: its writes and reads are made by a voter (`racos.node.gro
 Among the peers it counts itself as the one behind the last lane.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final

@@ -11,8 +11,6 @@ Rounds and positions go on growing, so either says of which generation it is, an
 (round and lane) means the same for ever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ is a true statement by itself ("nothing of mine in previous+1 .. upto"), so link
 repeated, reordered and passed on by others, and a lost Pay is never mistaken for a skip.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 
 from racos.core.messages import Skip

@@ -4,8 +4,6 @@ Each of its silences would else hold all writes until it is suspect. Between the
 any other. None of this matters to safety.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

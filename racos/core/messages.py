@@ -5,16 +5,14 @@ also the total order in which batches are applied. State, Vote and Decide speak 
 rounds of one lane, so that all open slots of a dead owner are settled by one message each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.core.ballots import Ballot, Pull, Settled
 
 UNSURE: Final = 2  # the vote '?'
 
-Buffer: TypeAlias = bytes | bytearray | memoryview
+Buffer = bytes | bytearray | memoryview
 
 
 class Payload:
@@ -170,7 +168,7 @@ class VowReply(NamedTuple):
     round: int  # the highest that the sender knows of; -1: it has no memory itself
 
 
-Message: TypeAlias = (
+Message = (
     Pay | State | Vote | Decide | Hold | Skip | Ask | Probe | ProbeReply | Beat
     | VowRequest | VowReply | LeaseAsk | LeaseGrant | Notice | Noted | Ballot | Settled | Pull
 )  # fmt: skip
@@ -220,4 +218,4 @@ class AppliedRecord(NamedTuple):
     names: tuple[int, ...] = ()  # of these batches, if they are not named by their slots
 
 
-Record: TypeAlias = PayRecord | StateRecord | VoteRecord | ReserveRecord | AppliedRecord | Ballot
+Record = PayRecord | StateRecord | VoteRecord | ReserveRecord | AppliedRecord | Ballot

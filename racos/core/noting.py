@@ -9,8 +9,6 @@ Under load a step takes about as long as a round, and all members wait for one t
 they write theirs at the same time: after rounds that follow from the decided batches alone.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from racos.core.messages import AppliedRecord

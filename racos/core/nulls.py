@@ -4,8 +4,6 @@ batches.
 Nothing is said about rounds beyond the window, nor of a lane that is off there (they are null).
 """
 
-from __future__ import annotations
-
 from racos.core.agreement import Agreement
 from racos.core.lanes import OwnLane
 from racos.core.window import Window

@@ -4,10 +4,8 @@ A promise is broadcast, and counted by this replica itself, when the log says so
 crash can then never make a replica deny what others, or its own decisions, already rest on.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from racos.core.messages import Decide, Message, Record, State, StateRecord, Vote, VoteRecord
 
@@ -127,10 +125,7 @@ class Outbox:
         return messages
 
 
-_T = TypeVar("_T", bound=object)
-
-
-def _join(last: object, new: _T) -> _T | None:
+def _join[T](last: object, new: T) -> T | None:
     """Two statements about neighbouring rounds as one, if they differ in nothing else."""
     if not isinstance(new, _RANGED) or type(last) is not type(new):
         return None
@@ -138,4 +133,4 @@ def _join(last: object, new: _T) -> _T | None:
     if last.last + 1 != new.first:
         return None
     whole = last._replace(last=new.last)
-    return cast(_T, whole) if new._replace(first=last.first) == whole else None
+    return cast(T, whole) if new._replace(first=last.first) == whole else None

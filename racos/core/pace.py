@@ -6,8 +6,6 @@ whose steps are ticks, and only save time: a wait that is too short costs a vote
 one that is too long costs the difference.
 """
 
-from __future__ import annotations
-
 REST_SECONDS_MIN = 0.02
 REST_SECONDS_MAX = 0.3
 SAMPLES_MIN = 256  # fewer may not have shown the hiccups there are

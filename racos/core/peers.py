@@ -4,8 +4,6 @@ Both only save time. A wrong suspicion costs a null slot and a proposal again in
 never harms agreement (docs/protocol.md, rule 2).
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 
@@ -301,7 +299,7 @@ class Peers:
     def passed_everywhere(self) -> int:
         """Below it all others have applied everything, and are likely to know so after a crash:
         who had forgotten would need the whole state. High if there is nobody."""
-        told = map(min, self.frontiers, self._logged)
+        told = map(min, self.frontiers, self._logged, strict=True)
         others = [position for peer, position in enumerate(told) if peer != self.me]
         return min(others, default=1 << 62)
 

@@ -4,8 +4,6 @@ Sources: Rabia (SOSP 2021) for n-f, majority and f+1; Crossword and Rafture for 
 that keeps the code fixed and varies how many fragments each replica holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from itertools import combinations
 from typing import Self

@@ -8,8 +8,6 @@ Both sides go by their own clock, and allow for its drift. Readings of it come b
 is heard is taken up there: a moment that was read after a message came is no earlier than that.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

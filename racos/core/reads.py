@@ -12,8 +12,6 @@ reads came. Another probe has another number, so no answer is counted for a read
 (etcd #20418).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ A restarted replica repeats what its log says it said, so crash recovery, and th
 replicas at once, need no protocol of their own.
 """
 
-from __future__ import annotations
-
 from racos.core.config import Change, Config
 from racos.core.messages import (
     AppliedRecord,

@@ -5,8 +5,6 @@ batches and links at hand, and who is known to hold what (a HOLD that only one r
 what another needs to see that a batch is covered).
 """
 
-from __future__ import annotations
-
 from operator import attrgetter
 
 from racos.core.messages import UNSURE, Decide, Hold, Pay, Payload, State, Vote

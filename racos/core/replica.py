@@ -7,8 +7,6 @@ them. A batch among `applied` that holds a change of the configuration goes to `
 other input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, ClassVar
 

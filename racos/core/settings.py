@@ -1,7 +1,5 @@
 """One replica's constants."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final, NamedTuple
 

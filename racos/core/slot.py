@@ -6,8 +6,6 @@ exchange removed (only the owner can propose) and coverage added; the rule numbe
 docs/protocol.md.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from racos.core.messages import UNSURE, Payload

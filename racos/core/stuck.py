@@ -6,8 +6,6 @@ can would do that instead of its work. So whoever gets what it has already asks 
 and nobody asks again before an answer can be here, or while a long message is arriving.
 """
 
-from __future__ import annotations
-
 from racos.core.agreement import Agreement
 from racos.core.lapses import Lapses
 from racos.core.messages import Ask

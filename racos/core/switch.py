@@ -7,8 +7,6 @@ whose own lane is on; the next ones take over one after the other if nothing com
 this matters to safety: see `racos.core.config`.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

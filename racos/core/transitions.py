@@ -5,8 +5,6 @@ below only name what was taken, after the fact, off the way of a fast decision. 
 docs/protocol.md are generated from the table (`python -m tests.transitions`).
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from racos.core.messages import UNSURE

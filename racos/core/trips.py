@@ -5,8 +5,6 @@ in one building the times that are configured are longer than any trip, and noth
 it matters to safety.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 

@@ -16,8 +16,6 @@ A directory is named by a number drawn when it was made. Questions carry it, so 
 earlier life, or one about a directory that is gone, counts for nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

@@ -7,8 +7,6 @@ Each fragment is exactly ceil(length / k) bytes: pyeclib's 80-byte header, which
 versions and would differ between machines, is stripped here and rebuilt when pyeclib decodes.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -172,7 +170,7 @@ class _CauchyParity:
         probe = bytes([at % 251 for at in range(67 * self._data - 1)])
         try:
             encoder = DirectEncoder(self._data, self._total)
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             return None
         fragments = self.encode(probe)
         last = dict(list(enumerate(fragments))[-self._data :])

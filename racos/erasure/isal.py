@@ -6,8 +6,6 @@ pyeclib copies a value into fragments with headers, and these into bytes objects
 the copies.
 """
 
-from __future__ import annotations
-
 import ctypes
 import struct
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ Every value that leaves this system has passed one of these checks: a record's C
 of one disk, only a hash the replicas agreed on finds a whole fragment that is not the right one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blake3 import blake3

@@ -4,8 +4,6 @@ The refusals are etcd's. With NOSPACE nothing may grow: puts, transactions that 
 With CORRUPT nothing may change at all. Reads are not commands and go on under both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from racos.mvcc.command import (

@@ -5,8 +5,6 @@ changes since the list began: the longer it takes, the slower it would get. The 
 change, so a note is never wrong.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections import deque
 from typing import Final, NamedTuple

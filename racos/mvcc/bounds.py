@@ -4,13 +4,11 @@ The last end may be b"", which is none. One search tells whether a key lies in a
 however many there are: it does if an odd number of bounds is not above it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
-Bounds: TypeAlias = tuple[bytes, ...]
+type Bounds = tuple[bytes, ...]
 
 EVERY_KEY: Final[Bounds] = (b"\0", b"")
 

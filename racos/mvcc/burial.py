@@ -4,8 +4,6 @@ Only who reads the past needs it, and whoever compares sums. So it is written af
 steps (`KeyIndex.settle`), while later writes are applied; none of them writes the same entries.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from itertools import repeat
@@ -76,8 +74,8 @@ class Burial:
         ]
         graves = map(version_age, repeat(revision), range(2 * number + 1, 1 << 62, 2))
         grave = encode_record(KeyValue(b"", 0, revision, 0, b"", 0))
-        entries = dict(zip(map(add, pasts, own), records, strict=True))
-        entries.update(zip(map(add, pasts, graves), repeat(grave), strict=False))
+        entries = dict(zip(map(add, pasts, own, strict=True), records, strict=True))
+        entries.update(zip(map(add, pasts, graves, strict=False), repeat(grave), strict=False))
         digests = [each[CODED_DIGEST] for each in records if each[KIND_AT] == CODED]
         live = hash_all(names, records)
         past = live + hash_all(names, repeat(grave))

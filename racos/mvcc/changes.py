@@ -1,9 +1,7 @@
 """What a revision did to one key: as it was written, until somebody wants the event."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from racos.mvcc.command import Event, KeyValue, Value
 from racos.mvcc.encoding import INLINE, KIND_AT, decode_record, encode_record
@@ -11,10 +9,10 @@ from racos.mvcc.encoding import INLINE, KIND_AT, decode_record, encode_record
 __all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten"]
 
 # The key; its new record, None if it was deleted; and the record before, None if it was not live.
-Written: TypeAlias = tuple[bytes, bytes | None, bytes | None]
-Change: TypeAlias = Event | Written
+type Written = tuple[bytes, bytes | None, bytes | None]
+type Change = Event | Written
 # Values that were coded anew, by the key and the value as it was.
-_Recoded: TypeAlias = Mapping[tuple[bytes, Value], Value]
+type _Recoded = Mapping[tuple[bytes, Value], Value]
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 

@@ -5,8 +5,6 @@ key each time would take the square of their number, so for long pasts it is rem
 value is. What is found never depends on what is remembered.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from racos.mvcc.encoding import AGE_BYTES, CODED, CODED_NAME, KIND_AT, behind_past, past_of

@@ -5,11 +5,9 @@ puts them into batches) and the store (which applies them). Field names and mean
 API. NamedTuples because they are the cheapest immutable records CPython has; this is the hot path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias, final
+from typing import NamedTuple, final
 
 from racos.mvcc.auth.commands import Accounts, AuthCommand, Caller
 from racos.mvcc.members.commands import MemberCommand
@@ -30,7 +28,7 @@ class CodedValue(NamedTuple):
     index: int  # type: ignore[assignment]  # a field, not the tuple's method
 
 
-Value: TypeAlias = bytes | CodedValue
+Value = bytes | CodedValue
 
 
 @final
@@ -122,7 +120,7 @@ class Signed(NamedTuple):
     caller: Caller
 
 
-Many: TypeAlias = Puts | Swaps | Signed
+Many = Puts | Swaps | Signed
 
 
 class DeleteRange(NamedTuple):
@@ -218,9 +216,9 @@ class Load(NamedTuple):
     accounts: Accounts | None = None
 
 
-Operation: TypeAlias = Range | Put | DeleteRange | Txn
-LeaseCommand: TypeAlias = LeaseGrant | LeaseRevoke | LeaseRenew | LeaseExpire
-Plain: TypeAlias = (
+Operation = Range | Put | DeleteRange | Txn
+LeaseCommand = LeaseGrant | LeaseRevoke | LeaseRenew | LeaseExpire
+Plain = (
     Put
     | DeleteRange
     | Txn
@@ -241,7 +239,7 @@ class ByUser(NamedTuple):
     caller: Caller
 
 
-Command: TypeAlias = Plain | ByUser
+Command = Plain | ByUser
 
 
 def unsigned(command: Command) -> Plain:
@@ -326,8 +324,8 @@ class MemberResult(NamedTuple):
     revision: int
 
 
-LeaseResult: TypeAlias = LeaseGrantResult | LeaseEndResult | LeaseRenewResult
-Result: TypeAlias = (
+LeaseResult = LeaseGrantResult | LeaseEndResult | LeaseRenewResult
+Result = (
     RangeResult
     | PutResult
     | DeleteResult

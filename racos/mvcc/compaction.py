@@ -11,11 +11,8 @@ if it is little (`History.keeps_replaced`). There are only as many superseded ve
 changes since the pass before, so that is what a pass costs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import compress, islice
-from typing import TypeAlias
 
 from racos.mvcc.encoding import (
     AGE_BYTES,
@@ -33,7 +30,7 @@ from racos.mvcc.keyindex import KeyIndex
 from racos.mvcc.pace import Pieces, at_once
 from racos.mvcc.shelf import Shelf
 
-_Version: TypeAlias = tuple[bytes, bytes, bytes]  # key, entry of the shelf, record
+type _Version = tuple[bytes, bytes, bytes]  # key, entry of the shelf, record
 
 
 class Compactor:

@@ -4,8 +4,6 @@ A guard over a range may be about more values than fit into memory. So they are 
 and for each a stand-in is kept that compares with every literal as the value does.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping

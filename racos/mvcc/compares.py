@@ -5,8 +5,6 @@ guard list is false as soon as any guard is known to be false, whichever others 
 values are loaded only when the outcome hangs on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from operator import attrgetter, eq, gt, lt, ne
 

@@ -4,8 +4,6 @@ A range at an old revision has keys that are live now, and those that died since
 need not look through the past of all keys for them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import chain, islice

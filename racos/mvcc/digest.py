@@ -1,7 +1,5 @@
 """Hashes of values and of the whole state: BLAKE3-256, which is pure computation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 

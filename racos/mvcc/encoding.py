@@ -16,12 +16,10 @@ In a `v` key every 00 of the key is written 00 ff: versions sort by key, then ag
 the keys have. `number` orders several changes of one key within one revision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from itertools import repeat
 from struct import Struct, unpack_from
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.mvcc.command import Alarm, CodedValue, KeyValue
 
@@ -67,7 +65,7 @@ _ALARM_KEY = Struct(">QQ")  # member, kind
 _COUNTERS = Struct("<qqqQQQQQ")
 
 # Its revision, if that made no other change, else 0; whether it is a deletion; the key.
-NamedChange: TypeAlias = tuple[int, bool, bytes]
+type NamedChange = tuple[int, bool, bytes]
 _PASSED: Final[NamedChange] = (0, False, b"")  # no key is empty
 
 

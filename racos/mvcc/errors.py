@@ -1,7 +1,5 @@
 """What the state machine can refuse, by etcd's names; the shim knows each one's code and text."""
 
-from __future__ import annotations
-
 
 class StoreError(Exception):
     """A command that was refused deterministically: it changed nothing, on any replica."""

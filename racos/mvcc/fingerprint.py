@@ -7,8 +7,6 @@ for a collision. A coded value counts with its length and digest: its bytes were
 those when it was coded, and are whenever it is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct, unpack
 
@@ -47,7 +45,8 @@ class Fingerprint:
         part = next(self._steps, None)
         if part is None:
             return True
-        hashes = [blake3(text).digest(_HASH_BYTES) for text in map(_text, part.keys, part.records)]
+        texts = map(_text, part.keys, part.records, strict=True)
+        hashes = [blake3(text).digest(_HASH_BYTES) for text in texts]
         self._sum = self._sum + sum(unpack(f"<{len(hashes)}Q", b"".join(hashes))) & _SUM_MASK
         self._keys += len(hashes)
         return False

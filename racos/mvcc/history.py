@@ -4,13 +4,10 @@ The newest ones are in memory as they were made, because that is what watchers f
 the shelf, as the names of the keys each revision changed. Their versions are the key index's.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from typing import TypeAlias
 
 from racos.mvcc.bounds import EVERY_KEY, Bounds, is_within, searched
 from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten
@@ -36,10 +33,10 @@ from racos.mvcc.shelf import Shelf
 from racos.mvcc.sums import version_hash
 from racos.mvcc.usage import Usage
 
-Entry: TypeAlias = list[Change] | Written  # what one revision did; nearly all are one plain put
+type Entry = list[Change] | Written  # what one revision did; nearly all are one plain put
 
 # Revisions that were wanted, where to go on, and how many changes were looked at.
-_Searched: TypeAlias = tuple[list[int], int, int]
+type _Searched = tuple[list[int], int, int]
 
 FIRST_WRITE = 2  # revision 1 is the empty store
 RECENT_BYTES = 16 << 20

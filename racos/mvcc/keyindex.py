@@ -8,14 +8,12 @@ Entries that no read at or above the compaction revision can see may still be th
 compaction takes its time (`compaction`); what is returned here never depends on that.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, compress, filterfalse, groupby, islice, repeat
 from operator import add, itemgetter
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from xxhash import xxh3_64_intdigest
 
@@ -66,7 +64,7 @@ PRESENT = FINAL_NUMBER + 1  # in place of the number of a past version
 _VERSIONS_AT_ONCE = 256
 _KEY = itemgetter(0)
 
-Moved: TypeAlias = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
+type Moved = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
 Referred = Callable[[CodedValue, int], None]
 Outdated = Callable[[Sequence[bytes]], None]  # told the digests of coded values that keys lose
 
@@ -433,7 +431,7 @@ class KeyIndex:
             return []
         self.settle()
         starts = pasts_of(names)
-        found = self._shelf.lasts(starts, list(map(add, starts, below)))
+        found = self._shelf.lasts(starts, list(map(add, starts, below, strict=False)))
         return [record if record and not is_tombstone(record) else None for record in found]
 
     def changes(

@@ -1,20 +1,16 @@
 """Long sequences whose items are made when they are looked at, so that their reader can let others
 go on in between."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from operator import eq
-from typing import Final, TypeVar, overload
+from typing import Final, overload
 
 __all__ = ["Lazy"]
 
 _MADE_AT_ONCE: Final = 64
 
-T = TypeVar("T")
 
-
-class Lazy(Sequence[T]):
+class Lazy[T](Sequence[T]):
     """`make` gives the items of a slice. It equals the tuple that it stands for."""
 
     __slots__ = ("_count", "_make")
@@ -45,7 +41,7 @@ class Lazy(Sequence[T]):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, tuple | Lazy):
             return NotImplemented
-        return len(other) == self._count and all(map(eq, self, other))
+        return len(other) == self._count and all(map(eq, self, other, strict=True))
 
     def __hash__(self) -> int:
         return hash(tuple(self))

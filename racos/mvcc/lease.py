@@ -11,8 +11,6 @@ the lease exists. (A state that comes from elsewhere may name some that do not; 
 granted under such an id later does not hold those keys.)
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 

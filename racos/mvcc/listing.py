@@ -1,7 +1,5 @@
 """The versions of a list as the shelf has them: most lists become an answer, and nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final

@@ -6,8 +6,6 @@ of its changes and never in two pieces. After each piece the store is at the rev
 version; until the last piece it is not a state that anybody ever saw.
 """
 
-from __future__ import annotations
-
 from racos.mvcc.alarms import AlarmTable
 from racos.mvcc.command import AlarmSwitch, Event, KeyValue, Load
 from racos.mvcc.history import History

@@ -4,8 +4,6 @@ The names are taken at the moment itself, which is quick; the versions follow, a
 written since, the one before. The store drops no version that such a reader may still need.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from functools import partial
 from typing import Final

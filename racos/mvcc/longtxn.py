@@ -4,8 +4,6 @@ All is of one `moment`, a revision. Writes may go on between the steps if the st
 that this revision sees.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ Below `_loaded_to` the list is complete; a key above is on the shelf alone until
 there. A question about a range that is not loaded loads it first: answers are exact at any time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice

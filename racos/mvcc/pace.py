@@ -3,10 +3,8 @@
 With steps of a fixed size it would never end beside clients that write more between two of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
 from racos.mvcc.usage import Usage
 
@@ -14,7 +12,7 @@ STEP_MAX: Final = 8192  # however much was written, as by one large deletion
 _OWED_MAX: Final = 16 * STEP_MAX  # that the next steps make up for
 
 # Cuts a step of so many entries into pieces. Who has a clock may end them early.
-Pieces: TypeAlias = Callable[[int], Iterable[int]]
+type Pieces = Callable[[int], Iterable[int]]
 
 
 def at_once(entries: int) -> Iterable[int]:

@@ -6,11 +6,9 @@ Nobody knows beforehand how many keys have died, or how many changes the revisio
 step is taken on the way that looks shorter by then.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Container
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.mvcc.bookmarks import Bookmark
 from racos.mvcc.command import Range
@@ -28,7 +26,7 @@ _CHANGES_PER_SUSPECT: Final = 4  # to undo so many costs as much as a key that m
 _HANDFUL: Final = 16  # such keys, where few changes would have to be undone instead
 _FEW: Final = 64  # keys, or changes
 
-_Window: TypeAlias = Callable[[int, int], tuple[int, int]]  # the part of positions that is wanted
+type _Window = Callable[[int, int], tuple[int, int]]  # the part of positions that is wanted
 
 
 class PastKeys(NamedTuple):

@@ -4,8 +4,6 @@ The steps change nothing, so between them the store is as it was, for readers an
 command may be applied meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from racos.mvcc.command import CodedValue, Range, RangeResult, Txn

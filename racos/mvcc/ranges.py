@@ -6,8 +6,6 @@ accident is kept too: a sort target other than KEY without an order fetches limi
 order first, and sorts only those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import itemgetter

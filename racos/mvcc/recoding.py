@@ -1,7 +1,5 @@
 """Versions whose large value is coded anew: they have the same bytes, under another name."""
 
-from __future__ import annotations
-
 from racos.mvcc.command import Recode
 from racos.mvcc.encoding import coded_name
 from racos.mvcc.history import History

@@ -9,8 +9,6 @@ not used for that long is gone: nearly what an LRU keeps, without its bookkeepin
 that is replaced gives its bytes back, so a few keys that change all the time push no others out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import compress, filterfalse
 from operator import not_

@@ -5,8 +5,6 @@ command may be applied meanwhile: every later write waits for them. So there is 
 can be, and the rest is done afterwards (racos.mvcc.burial).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from itertools import groupby, repeat

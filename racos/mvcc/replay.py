@@ -4,11 +4,8 @@ Versions are looked up by their names, many in one call. The one before takes a 
 key's past: only if it is wanted, and not among the events. A deletion always takes one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import TypeAlias
 
 from racos.mvcc.changes import event_of
 from racos.mvcc.command import Event, KeyValue
@@ -18,7 +15,7 @@ from racos.mvcc.keyindex import PRESENT, KeyIndex
 
 __all__ = ["Names", "differ", "replay", "replay_all"]
 
-Names: TypeAlias = Sequence[tuple[bool, bytes]]  # of changes: whether it deletes, and the key
+type Names = Sequence[tuple[bool, bytes]]  # of changes: whether it deletes, and the key
 
 
 def differ(names: Names) -> bool:

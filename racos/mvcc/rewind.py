@@ -7,8 +7,6 @@ the change itself tells whether they were: the past, which is on the shelf, is s
 of the page, and for few more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import filterfalse, islice
 

@@ -4,8 +4,6 @@ Only what may be in the answer is kept: who asks for the oldest key of a million
 alone, does not bring all values into memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain, islice

@@ -5,8 +5,6 @@ A replica's index (racos.storage.index) is such a map on disk; tests and the sim
 disk never holds a step that a power cut could take away from the log.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby, islice, repeat

@@ -4,8 +4,6 @@ Every replica applies the same commands in the same order and so holds the same 
 reads a clock, a random number or the order of a set; a refused command is refused everywhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final

@@ -9,13 +9,11 @@ have the sums that its changes have led to; `Reading` finds out whether it does.
 collision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import islice
 from operator import add
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from xxhash import xxh3_64_intdigest
 
@@ -58,7 +56,7 @@ _REST = (ACCOUNTS[0], ALARMS[0], ATTACHED[0], LEASES[0], MEMBERS[0])
 
 # Revision, compaction revision, renewals and grants of leases; sums of present versions and of the
 # rest; the sum of past versions, None while compaction drops some, each replica at its own pace.
-Mark: TypeAlias = tuple[int, int, int, int, int, int, int | None]
+type Mark = tuple[int, int, int, int, int, int, int | None]
 
 
 class StateSum(NamedTuple):
@@ -129,7 +127,8 @@ def entry_hash(entry: bytes, data: bytes) -> int:
 
 def hash_all(names: Sequence[bytes], data: Iterable[bytes]) -> int:
     """The hashes of many versions, or of many entries that are none, added up."""
-    return sum(map(xxh3_64_intdigest, map(add, data, names), map(len, names)))
+    texts = map(add, data, names, strict=False)  # `data` may be endless
+    return sum(map(xxh3_64_intdigest, texts, map(len, names), strict=True))
 
 
 class Reading:

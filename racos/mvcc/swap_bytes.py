@@ -8,8 +8,6 @@ Whoever looks for one takes the parts from where they would be, and then checks 
 between them.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Final, NamedTuple
 

@@ -3,10 +3,8 @@
 `Swaps` says many of them at once; here is what each of them is as a transaction, and back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from racos.mvcc.command import (
     ByUser,
@@ -29,7 +27,7 @@ from racos.mvcc.txn_bytes import NO_OPTIONS, ONLY_KEY
 
 __all__ = ["Swap", "commands_of", "guarded", "joined", "swap_of", "txn_of", "txns_of"]
 
-Swap: TypeAlias = tuple[bytes, int, Value | None, int, bool]  # one of each field of `Swaps`
+type Swap = tuple[bytes, int, Value | None, int, bool]  # one of each field of `Swaps`
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _EQUAL: Final = int(CompareResult.EQUAL)
@@ -51,14 +49,14 @@ def guarded(change: Put | bytes, revision: int, reads: bool) -> Txn:
 
 
 def txns_of(swaps: Swaps) -> Iterator[Txn]:
-    return map(txn_of, *swaps)
+    return map(txn_of, *swaps, strict=True)
 
 
 def commands_of(many: Many) -> Iterator[Command]:
     """What it stands for."""
     if isinstance(many, Signed):
         return (ByUser(unsigned(each), many.caller) for each in commands_of(many.many))
-    return map(Put, *many) if isinstance(many, Puts) else txns_of(many)
+    return map(Put, *many, strict=True) if isinstance(many, Puts) else txns_of(many)
 
 
 def swap_of(command: Command) -> Swap | None:

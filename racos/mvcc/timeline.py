@@ -8,8 +8,6 @@ when. So what was noted for later than now is dropped, and all that is left coun
 much as the clock was set.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
@@ -61,7 +59,7 @@ class Timeline:
         return len(self._at)
 
     def __iter__(self) -> Iterator[Moment]:
-        return map(Moment, self._at, self._revisions, self._errors)
+        return map(Moment, self._at, self._revisions, self._errors, strict=True)
 
     @property
     def last(self) -> Moment | None:

@@ -5,12 +5,10 @@ tell as long as no guard or operation is about a key whose write still waits: be
 all that waits is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from itertools import groupby, islice
 from operator import attrgetter, itemgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from racos.mvcc.changes import Written
 from racos.mvcc.command import (
@@ -36,7 +34,7 @@ from racos.mvcc.ranges import evaluate
 __all__ = ["Together", "Write", "write_all"]
 
 # A key, its value (None: it is live, and is deleted), its lease, and the revision.
-Write: TypeAlias = tuple[bytes, Value | None, int, int]
+type Write = tuple[bytes, Value | None, int, int]
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _KEY: Final = itemgetter(0)

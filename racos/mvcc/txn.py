@@ -5,10 +5,8 @@ transaction; then every check that could fail is made for the operations on the 
 their order; only then does anything change, so nothing ever needs to be undone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.mvcc.changes import Change, Written, event_of
 from racos.mvcc.command import (
@@ -36,9 +34,9 @@ from racos.mvcc.ranges import KEYS_PER_STEP, evaluate
 from racos.mvcc.removal import Removal
 from racos.mvcc.writes import check_lease, check_previous, write_put
 
-Leaf: TypeAlias = Range | Put | DeleteRange
+Leaf = Range | Put | DeleteRange
 # Deletions of many keys that were worked out before, by the `id` of the operation or the lease's.
-Removals: TypeAlias = dict[int, Removal]
+type Removals = dict[int, Removal]
 
 FEW_KEYS: Final = 16  # of a command's ranges, or a lease: less work than to set up steps for them
 

@@ -10,8 +10,6 @@ Sizes are read without a call, which would cost more than the rest. They have on
 longer one comes out too large for what it is in.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from racos.mvcc.command import (

@@ -1,7 +1,5 @@
 """How much the versions held are, kept up to date change by change; the quota rests on it."""
 
-from __future__ import annotations
-
 from racos.mvcc.command import KeyValue
 
 

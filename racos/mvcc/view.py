@@ -5,12 +5,10 @@ anyone can ask, but nothing is dropped until the last view is closed; so a view 
 anything, and can be read in small steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from operator import add, itemgetter
-from typing import TypeAlias, TypeVar, cast
+from typing import cast
 
 from racos.errors import Corrupt, ShelfClosed
 from racos.mvcc.command import Event, KeyValue
@@ -21,12 +19,11 @@ from racos.mvcc.sums import hash_all, same_sum, version_hash
 
 __all__ = ["View", "kept"]
 
-T = TypeVar("T")
 
 # The revision that made a version, and the first one at which reads do not show it. They never show
 # a tombstone.
-_Span: TypeAlias = tuple[int, int]
-_Head: TypeAlias = tuple[int, int, int, *tuple[object, ...]]  # create, mod, version, and so on
+type _Span = tuple[int, int]
+type _Head = tuple[int, int, int, *tuple[object, ...]]  # create, mod, version, and so on
 _MADE = itemgetter(1)
 _NEVER = 1 << 63
 
@@ -85,7 +82,7 @@ class View:
         read, held = 0, Stored([], [], [])
         parts = self._index.stored(b"", count)
         while (part := next(self._while_open(parts), None)) is not None:
-            part = Stored(*map(add, held, part))
+            part = Stored(*map(add, held, part, strict=True))
             heads = list(map(record_fields, part.records))
             if max(map(_MADE, heads), default=0) > self.revision:
                 seen = [at for at, head in enumerate(heads) if _MADE(head) <= self.revision]
@@ -149,7 +146,7 @@ class View:
             closed, self._closed = self._closed, None
             closed(self)
 
-    def _while_open(self, source: T) -> T:
+    def _while_open[T](self, source: T) -> T:
         if self._closed is None:
             raise ShelfClosed
         return source
@@ -160,8 +157,8 @@ class View:
     def _hashes(self, keys: Sequence[bytes], records: Iterable[bytes]) -> int:
         if not self._originals:
             return hash_all(keys, records)
-        hashes = list(map(version_hash, keys, records))
-        return sum(map(self._originals.get, hashes, hashes))
+        hashes = list(map(version_hash, keys, records, strict=True))
+        return sum(map(self._originals.get, hashes, hashes, strict=True))
 
     def _check(self, read: int) -> None:
         if not same_sum(read, self._sum):

@@ -3,8 +3,6 @@
 All others are done many at a time (`KeyIndex.put_all`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from racos.mvcc.command import KeyValue, Put

@@ -1,7 +1,5 @@
 """The C allocator, told that large buffers come and go all the time."""
 
-from __future__ import annotations
-
 import ctypes
 
 _M_TRIM_THRESHOLD = -1
@@ -18,7 +16,7 @@ def keep_large_buffers() -> bool:
     """
     try:
         mallopt = ctypes.CDLL(None).mallopt
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return False
     mapped = mallopt(_M_MMAP_THRESHOLD, _MMAP_BYTES)
     trimmed = mallopt(_M_TRIM_THRESHOLD, _TRIM_BYTES)

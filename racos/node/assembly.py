@@ -1,7 +1,5 @@
 """What a node is made of, and who needs whom: `racos.node.driver` joins the parts made here."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What a member shows its clients and its peers: opened at its start, made if the flags say so."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What most parts of a node stand on. `racos.node.assembly` gives it to them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

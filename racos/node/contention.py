@@ -1,7 +1,5 @@
 """How much of its time the loop's thread is ready to run, and waits for a processor."""
 
-from __future__ import annotations
-
 from math import inf
 from pathlib import Path
 from typing import Final
@@ -25,7 +23,7 @@ class Contention:
         """Of the time since the last calls; the newest counts for half."""
         try:
             waited = int(self._figures.read_bytes().split()[1]) / 1e9
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             return 0.0
         if now > self._looked_at:
             self._share = (self._share + (waited - self._waited) / (now - self._looked_at)) / 2

@@ -9,8 +9,6 @@ order of events: a start, a write from its arrival to its answer, a read, what w
 what the other replicas say, time, and the end. `racos.node.assembly` says what the parts are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial

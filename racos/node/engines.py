@@ -1,7 +1,5 @@
 """The engines a node can run on: lanes, and the published queue for comparison."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple

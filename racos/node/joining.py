@@ -6,8 +6,6 @@ either it was added (`etcdctl member add`), or it is one that has lost its direc
 answer it has its id, its position and what else all members share.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -8,8 +8,6 @@ What the services call (see `etcdshim.backend`) comes first: a write, a read, a 
 what drives the node: the loop, its peers, space.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging
@@ -21,7 +19,6 @@ from functools import partial
 from math import inf
 from pathlib import Path
 from time import thread_time
-from typing import TypeVar
 
 from racos.core.engine import LANES
 from racos.core.generations import NOWHERE
@@ -109,8 +106,6 @@ from racos.tls.credentials import Credentials
 from racos.transport.frame import FRAME_BYTES_MAX, LENGTH_MAX
 from racos.transport.handshake import OtherFounding
 from racos.transport.tcp import Mesh, PeerStatistics
-
-T = TypeVar("T")
 
 log = logging.getLogger(__name__)
 
@@ -445,7 +440,7 @@ class Node:
         """As `range`, in steps. Unavailable if the state is replaced meanwhile."""
         return self._while_shown(self.driver.store.range_in_steps(request))
 
-    def _while_shown(self, steps: Steps[T]) -> Steps[T]:
+    def _while_shown[T](self, steps: Steps[T]) -> Steps[T]:
         """Work on the state, as long as that can be shown."""
         driver = self.driver
         try:

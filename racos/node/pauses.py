@@ -2,8 +2,6 @@
 readers, or a disk on which some syncs take far longer than the rest. All times are in seconds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import exp, inf
 from statistics import median

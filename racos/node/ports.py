@@ -1,7 +1,5 @@
 """A driver's external interfaces, and what shapes it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

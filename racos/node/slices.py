@@ -6,8 +6,6 @@ entries in each tick, no time would be left for clients, here or on members that
 Bytes are no better a measure: a megabyte of the log may be one record, or thousands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from math import inf
 from typing import Final

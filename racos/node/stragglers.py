@@ -7,8 +7,6 @@ moment, or holds back what nobody waits for. Safety does not depend on any of it
 without that member, and hold its fragments, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """When a node's driver has its next turn."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from math import inf

@@ -3,8 +3,6 @@
 As published there is one pipe: a replica speaks only in the lowest slot it has not passed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from racos.core.ballots import NONE, PROPOSAL, Ballot, is_state, phase_of

@@ -1,7 +1,5 @@
 """Batches that others name and this replica does not know: asked for after a moment (D5, D6)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from racos.core.ballots import Pull

@@ -5,8 +5,6 @@ written down (correction D1); but after a null slot the one that most replicas p
 those that failed often last, by lot (correction D5).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from hashlib import blake2b
 

@@ -1,7 +1,5 @@
 """What a log says its replica did under the queue engine (compare `racos.core.recovery`)."""
 
-from __future__ import annotations
-
 from racos.core.ballots import Ballot, is_state
 from racos.core.config import Change, Config
 from racos.core.messages import AppliedRecord, Payload, PayRecord, Record, ReserveRecord

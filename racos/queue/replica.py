@@ -4,8 +4,6 @@ Fed and carried out exactly like `racos.core.replica.Replica` (see `racos.core.e
 position names a batch, it is the batch's name here; where it is a place in the order, a slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar
 

@@ -5,8 +5,6 @@ replica says one thing: its PROPOSAL, then STATE and VOTE of phase 0, 1, .. Corr
 published code carry the numbers of docs/queue-engine.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import Enum
 

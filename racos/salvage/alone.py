@@ -8,8 +8,6 @@ Only the first start with the flag heeds it, and leaves a note in the directory,
 was nothing to do: a later one would throw out the members that were added since.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import shlex

@@ -4,8 +4,6 @@ A lost batch of an applied slot is noticed when its turn comes. One above all ap
 though it may have been acknowledged: the record of what was applied comes later than the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from math import inf
 

@@ -5,8 +5,6 @@ that it cannot read. The state's own sums tell whether anything is missing. The 
 as with holes in it it would show what never was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ and large values from the fragments in all directories. What is known to be lost
 left out only if that was asked for.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Iterator, Sequence

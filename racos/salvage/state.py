@@ -1,7 +1,5 @@
 """The newest state that the survivors prove: an index, and what the logs have behind it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from operator import attrgetter

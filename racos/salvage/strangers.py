@@ -4,8 +4,6 @@ Each directory has a number drawn for it, and members note those of each other. 
 agree in some of them, though a member that was rebuilt has another one than before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import combinations
 from pathlib import Path

@@ -5,8 +5,6 @@ log has behind that is read record by record, as a start would read it; but what
 counted and passed over.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import OrderedDict
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Large values, rebuilt from the fragments in all directories."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from racos.erasure.codec import BadFragment, Codec

@@ -13,17 +13,15 @@ proposed the same writes once more. So a write that the lane has again further u
 has replaced.)
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from racos.core.messages import UNSURE, VoteRecord
 from racos.pb import batch_pb2 as pb
 
 __all__ = ["Slot", "Taken", "taken"]
 
-Slot: TypeAlias = tuple[int, int]  # round and lane
+type Slot = tuple[int, int]  # round and lane
 
 
 class Taken(NamedTuple):

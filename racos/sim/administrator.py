@@ -1,7 +1,5 @@
 """Somebody who turns users on, and changes what they may do while they work."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 

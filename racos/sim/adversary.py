@@ -1,7 +1,5 @@
 """A network that tries to split votes: it sees everything said so far, but not the next coin."""
 
-from __future__ import annotations
-
 import random
 
 from racos.core.ballots import Ballot, is_state, phase_of

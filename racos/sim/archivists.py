@@ -1,7 +1,5 @@
 """Simulated clients that take backups and long lists, slowly, while all else goes on."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
@@ -23,8 +21,8 @@ _STEP_SECONDS = 0.02
 _STALL_SHARE = 0.2  # of the steps: then the client takes nothing for longer than the grace lasts
 _STEPS = 6  # about so many for each pass through the keys
 
-_Steps = Generator[None, None, None]
-_Parts = Generator[Sequence[KeyValue], None, None]
+_Steps = Generator[None]
+_Parts = Generator[Sequence[KeyValue]]
 
 
 class _Barrier:

@@ -1,7 +1,5 @@
 """Where a simulated link is narrow: frames pass in turn, each for as long as its bytes take."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from math import inf

@@ -3,8 +3,6 @@
 The only part of the simulator that knows processes and the wall clock.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -279,6 +277,6 @@ def current_commit() -> str:
     command = ["git", "describe", "--always", "--exclude=*", "--dirty=+"]
     try:
         done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=10)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return "unknown"
     return done.stdout.strip()

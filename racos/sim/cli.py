@@ -1,7 +1,5 @@
 """`racos sim`: what can be asked of the simulator, which is loaded when something is."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

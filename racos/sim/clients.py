@@ -1,7 +1,5 @@
 """Simulated clients and watchers: they ask any node, retry elsewhere, and note all they see."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """One node's monotonic clock: its own rate and start, the same in every life but for a jump."""
 
-from __future__ import annotations
-
 from racos.sim.events import Events
 
 

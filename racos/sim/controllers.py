@@ -3,8 +3,6 @@ cache says, which may be old; counters; events that end with leases nobody renew
 that are all of one revision; and a compaction every few seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from racos.mvcc.command import (

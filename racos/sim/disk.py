@@ -6,8 +6,6 @@ failed sync stays in the cache and is lost at the next power cut, as on Linux. A
 synced bytes that flip by themselves, and reads that fail.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import random

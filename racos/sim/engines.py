@@ -6,8 +6,6 @@ other, at a fixed price per frame, byte and command. So what differs is the algo
 processes are compared by `racos bench put --systems racos,racos-queue`.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`racos engines`: lanes and the published queue in one table."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Annotated

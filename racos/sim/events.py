@@ -1,7 +1,5 @@
 """Virtual time: a queue of what happens when."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any

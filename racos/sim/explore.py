@@ -19,8 +19,6 @@ Not explored: coins that differ between replicas (P-4; the coin is a pure functi
 and the cluster's secret), more than two phases, and what other slots could do to this one.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

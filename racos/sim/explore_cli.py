@@ -1,7 +1,5 @@
 """`racos explore`: every state of one slot, configuration by configuration."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated

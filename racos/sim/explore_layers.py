@@ -30,8 +30,6 @@ what they last said. So few configurations stand for very many histories. `tests
 outcome with `forgetful`, log by log, where that can be explored to its end.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

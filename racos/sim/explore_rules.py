@@ -6,8 +6,6 @@ which `forgetful` does not: that a verdict asks for holders only by whether they
 and that all phases after the first have the same rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 from typing import Final, NamedTuple

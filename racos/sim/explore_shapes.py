@@ -1,7 +1,5 @@
 """What `racos explore` explores: clusters, and how their states are told apart."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from racos.core.quorum import Quorum

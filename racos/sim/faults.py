@@ -2,8 +2,6 @@
 out changes the others as little as possible.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -18,8 +18,6 @@ ask for at that point are dealt out. A few histories are allowed that cannot hap
 all fragments at hand while it forgets the rest): more is checked then, never less.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 

@@ -17,8 +17,6 @@ Not verified here: which fragments lie where (racos.sim.checks.durability); inst
 read in the end, by every member.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Container, Iterator, Sequence

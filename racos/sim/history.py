@@ -1,11 +1,9 @@
 """What clients did and saw: one entry per call, to be judged after the run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.command import (
@@ -41,7 +39,7 @@ class KeepAlive(NamedTuple):
 
 
 # str: the name of a refusal; int: the TTL that a keep-alive was answered with.
-Answer: TypeAlias = Result | str | int | None
+Answer = Result | str | int | None
 
 
 @dataclass(slots=True)

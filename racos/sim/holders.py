@@ -1,7 +1,5 @@
 """Simulated clients that hold leases: they grant, keep alive, attach keys, revoke, and vanish."""
 
-from __future__ import annotations
-
 from racos.errors import TooManyRequests
 from racos.mvcc.command import (
     Compare,

@@ -6,8 +6,6 @@ the files (racos.storage.index flushes nothing else), and in it what the memory 
 of every step, says that a crash may leave: so equal seeds give equal runs.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import count

@@ -4,8 +4,6 @@ A lease's life is kept after its end, with the places in the decided order at wh
 ended: the checker of leases sets the times of those places against what clients were told.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -10,8 +10,6 @@ Time is not part of the value. Patience lasts, except in the events that say it 
 happen at any moment, as may suspicion (`ZERO`) and the rebuilding of fragments (`REBUILT`).
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from racos.core.coin import coin

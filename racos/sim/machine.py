@@ -1,7 +1,5 @@
 """One simulated machine: a disk, a clock, and in each life a production driver between them."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
@@ -399,7 +397,7 @@ class Machine:
             self.disk.steps_left = self._source.randrange(6)
             try:
                 batch.run()
-            except (Died, OSError):  # an error of the disk would end it as well
+            except Died, OSError:  # an error of the disk would end it as well
                 pass
             else:
                 self._observer.synced(self.lane, batch.sequence)

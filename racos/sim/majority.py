@@ -7,8 +7,6 @@ Who is a member changes meanwhile, so nothing is asked in advance: whoever is no
 held against the newest table that a running machine knows then.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING

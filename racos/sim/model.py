@@ -4,8 +4,6 @@ Covers what the simulated clients ask: puts, deletes, transactions of ranges, pu
 guarded by compares, leases, compaction, users, and reads at any revision kept.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 from typing import NamedTuple

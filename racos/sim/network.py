@@ -6,13 +6,10 @@ is healed or reset. As datagrams: frames are lost, repeated, overtaken, and may 
 connection, or a life of the sender, that has ended. In both a link may be narrow.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
-from typing import TypeAlias
 
 from racos.core.messages import Buffer
 from racos.node.peers import wire
@@ -23,7 +20,7 @@ from racos.sim.events import Events
 from racos.sim.options import FAR_NODE, Options
 
 # What one frame says. It was bytes: see `Network.send`.
-Frame: TypeAlias = tuple[NodeMessage, ...]
+type Frame = tuple[NodeMessage, ...]
 Deliver = Callable[[int, int, Frame], None]  # sender, receiver, frame
 Notify = Callable[[int, int], None]  # whom, about whom
 

@@ -4,11 +4,9 @@ Swarm testing: each seed draws which classes of faults are on at all, because a 
 everything hides what a few of them together would show.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, fields, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from racos.core.engine import ENGINES, LANES, data_fragments_max
 from racos.node.integrity.scrubber import Scrubbing
@@ -19,7 +17,7 @@ from racos.node.requests.batcher import Limits
 
 FAR_NODE = 1
 
-Setting: TypeAlias = int | float | str | tuple[str, ...]
+type Setting = int | float | str | tuple[str, ...]
 
 FAULTS = (
     "loss",  # frames vanish, connections stay

@@ -1,7 +1,5 @@
 """Replicas under other names: explorations meet states that differ in nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import permutations
 

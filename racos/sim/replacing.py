@@ -5,8 +5,6 @@ answer may be lost, and then the question is asked again. The member may be dead
 it runs. The new one has an empty disk, and an id that nobody had.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """What `racos sim` does: run seeds, replay one with its trace, shrink what fails, tell of it."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """After the heal: what must come to an end, on every node of a healthy quorum, and in what time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from racos.mvcc.command import Range

@@ -1,7 +1,5 @@
 """Make a failing run smaller while it still fails in the same way."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

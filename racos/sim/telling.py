@@ -3,8 +3,6 @@
 A slot is `r3.l1`: round 3 of lane 1; several rounds are `r3-7.l1`.
 """
 
-from __future__ import annotations
-
 from racos.core.effects import Chunk
 from racos.core.messages import (
     UNSURE,

@@ -1,7 +1,5 @@
 """What happened, as a running hash always and as readable lines on demand."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from hashlib import blake2b
 from struct import Struct

@@ -4,8 +4,6 @@ The core counts its own (racos.core.transitions); here is what one sees from out
 runs together must have done.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 

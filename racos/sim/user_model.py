@@ -1,7 +1,5 @@
 """Users and roles of the sequential model: who is refused what, by etcd's rules."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

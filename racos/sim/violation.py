@@ -1,7 +1,5 @@
 """What every checker raises."""
 
-from __future__ import annotations
-
 
 class Violation(Exception):
     """An invariant does not hold. `invariant` is its name in the list of the checkers."""

@@ -6,8 +6,6 @@ quorum of n-f or more (the rest stays dead), and everything still open must be s
 node of the quorum alike, within bounded virtual time.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ thread, and reads the same again. Background work on the node's loop reads the l
 a slow disk never holds up agreement.
 """
 
-from __future__ import annotations
-
 from racos.storage.disk import Scannable
 
 __all__ = ["Ahead", "NotYet"]

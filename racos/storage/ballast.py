@@ -4,12 +4,9 @@ It holds nothing. A write that finds no space gives a part of it back and is don
 promises, alarms, deletes and compactions still get through while nothing new is let in.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import closing
-from typing import TypeVar
 
 from racos.storage.disk import NO_SPACE, Disk
 
@@ -17,8 +14,6 @@ __all__ = ["BALLAST_NAME", "NO_SPACE", "Ballast", "insist"]
 
 BALLAST_NAME = "ballast"
 _PARTS = 8  # it grows and shrinks by at least such a part
-
-_T = TypeVar("_T")
 
 
 class Ballast:
@@ -79,7 +74,7 @@ class Ballast:
         self.held_bytes = size_bytes
 
 
-def insist(work: Callable[[], _T], ballast: Ballast | None, size_bytes: int) -> _T:
+def insist[T](work: Callable[[], T], ballast: Ballast | None, size_bytes: int) -> T:
     """Do `work`, which needs about so many bytes of disk, and again as long as it finds no space
     and there is ballast to give.
 

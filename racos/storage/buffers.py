@@ -1,7 +1,5 @@
 """Bytes in several pieces, and how they get into a file."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

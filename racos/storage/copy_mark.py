@@ -3,8 +3,6 @@
 That one forgets it when it ends, so without the mark some later start would get through.
 """
 
-from __future__ import annotations
-
 from racos.storage.disk import Disk
 from racos.storage.segment import LogError
 

@@ -3,8 +3,6 @@
 A node that cannot open the next file of its log has to stop, so clients never get the last ones.
 """
 
-from __future__ import annotations
-
 import resource
 
 __all__ = ["TooFew", "for_clients", "for_index", "raise_limit"]

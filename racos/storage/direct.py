@@ -7,8 +7,6 @@ their first or last block with others go through the cache as usual. The kernel 
 of a file in step. But then the disk is waited for twice, so the log writes whole blocks.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import mmap

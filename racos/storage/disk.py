@@ -5,8 +5,6 @@ that loses what was not synced. Nothing here retries: after a failed sync the ke
 dropped the pages and a second sync would lie, so every error goes up and ends the process.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Sequence

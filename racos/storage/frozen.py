@@ -4,8 +4,6 @@ Opening a database writes into its directory, even when it is opened for reading
 is a directory of links to its files, elsewhere.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Segments that are to go are removed here as well, so that all work on the disk i
 in whatever thread that is done in.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Whose data directory this is, and that only one process uses it."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os
@@ -192,7 +190,7 @@ def find_identity(directory: str | os.PathLike[str]) -> Identity | None:
     """As `read_identity`; None if the directory is new, or not there."""
     try:
         data = (Path(directory) / IDENTITY_NAME).read_bytes()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise IdentityError(f"{Path(directory) / IDENTITY_NAME}: {error.strerror}") from None

@@ -14,8 +14,6 @@ Every block on disk has a checksum, verified whenever it is read. Damage ends in
 file named DAMAGED beside the data, so that the next start does not trust the rest either.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -29,7 +27,7 @@ from functools import partial
 from itertools import chain, compress, islice
 from operator import itemgetter, lt
 from pathlib import Path
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 from rocksdict import (
     AccessType,
@@ -97,7 +95,7 @@ _TABLE_FILE = re.compile(r"\n (\d+):\d+\[")
 _VALUE_FILE = re.compile(r"\nblob_file_number: (\d+)")
 _first = itemgetter(0)
 
-_Change: TypeAlias = tuple[bytes, bytes | None]
+type _Change = tuple[bytes, bytes | None]
 
 
 class Index:
@@ -235,7 +233,7 @@ class Index:
         for _, keys in self._ahead():
             if starts and bisect_left(keys, starts[0]) < bisect_left(keys, ends[-1]):
                 place_of = partial(bisect_left, keys)
-                is_ahead = map(lt, map(place_of, starts), map(place_of, ends))
+                is_ahead = map(lt, map(place_of, starts), map(place_of, ends), strict=True)
                 unsure.update(compress(range(len(starts)), is_ahead))
         for place in unsure:
             values[place] = next(self.scan(starts[place], ends[place], True), (None, None))[1]
@@ -463,7 +461,7 @@ class Index:
         """What the database has of these keys, or what it is going to have."""
         for ahead in (self._old, self._young, self._step):
             if ahead:
-                values = list(map(ahead.get, keys, values))
+                values = list(map(ahead.get, keys, values, strict=True))
         return values
 
     def _ahead(self) -> list[tuple[Changes, list[bytes]]]:

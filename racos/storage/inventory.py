@@ -5,8 +5,6 @@ not notice by itself that they are gone or damaged. All here waits for the disk,
 nothing. A file that its owner is just replacing may seem to be gone for a moment.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 The next life keeps to them, whatever it grants itself (racos.core.read_leases).
 """
 
-from __future__ import annotations
-
 from racos.storage.disk import Disk
 
 __all__ = ["LEASE_MARK_NAME", "mark_leases"]

@@ -14,8 +14,6 @@ gaps, and a replay begins behind them. Who removes one says by that that no repl
 and that nothing in it is referred to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial

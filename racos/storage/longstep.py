@@ -6,16 +6,14 @@ complete, then themselves; at last mark and copies go. Who opens the database an
 writes the entries from their copies again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 __all__ = ["COPIES", "COPIES_END", "ENTRIES_PER_PIECE", "Changes", "pieces_of", "unfinished"]
 
-Changes: TypeAlias = dict[bytes, bytes | None]  # None: deleted
+type Changes = dict[bytes, bytes | None]  # None: deleted
 
 ENTRIES_PER_PIECE: Final = 1024  # a millisecond or two
 COPIES: Final = b"\xffstep"  # the mark; copies begin so, too; above every key that others can scan

@@ -5,8 +5,6 @@ tries that record again for ever, and holds the interpreter meanwhile (rocksdict
 bit is enough for that.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

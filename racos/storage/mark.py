@@ -4,8 +4,6 @@ It outlives a killed process and, once the kernel wrote it, a power loss. It may
 it is only ever used as proof that a record which cannot be read had been promised.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import closing
 

@@ -8,12 +8,9 @@ write is still read back, but no later sync writes it. Not modelled: latency, bi
 file longer than there is space then raises ENOSPC and changes nothing.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from racos.buffers import Buffer
 from racos.storage.disk import DiskSpace
@@ -24,9 +21,9 @@ SECTOR_BYTES = 512
 _TOTAL_BYTES = 1 << 40  # of a disk without a capacity
 
 # A change to a file: (offset, bytes) written, or (size, None) truncated.
-_Change: TypeAlias = tuple[int, bytes | None]
+type _Change = tuple[int, bytes | None]
 # A change to the directory: (old name or None, new name or None, inode).
-_Entry: TypeAlias = tuple[str | None, str | None, "_Inode"]
+type _Entry = tuple[str | None, str | None, _Inode]
 
 
 class _Inode:

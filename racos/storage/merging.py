@@ -5,8 +5,6 @@ they write, sync or remove at once, every put waits for. RocksDB's own rules are
 they follow the load, and the share of the value files that is dead.
 """
 
-from __future__ import annotations
-
 import threading
 from math import inf
 from typing import Final

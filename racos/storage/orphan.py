@@ -1,7 +1,5 @@
 """A segment whose file somebody else has removed."""
 
-from __future__ import annotations
-
 from racos.buffers import Buffer
 from racos.storage.disk import File
 

@@ -8,8 +8,6 @@ from the segment's salt, a random number no client knows: bytes that a client st
 not pass for a record when a damaged region is searched.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import NamedTuple

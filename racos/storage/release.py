@@ -5,8 +5,6 @@ for that: 45 ms for a file of 64 MiB, and with it all puts. So a large file lose
 and its space little by little, and syncs get through in between.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

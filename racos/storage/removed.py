@@ -5,8 +5,6 @@ is either listed or a file that has to be there; a file that is listed was left 
 the two steps and goes at the next start. Numbers are never used again.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from contextlib import closing

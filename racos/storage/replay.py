@@ -12,8 +12,6 @@ The limit: if power is lost before the mark reached the disk (the kernel writes 
 30 s) and rot then hits the very last batch, nothing in the log can tell it from a torn tail.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Walking through a complete segment without reading the values in it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -3,11 +3,9 @@
 An iterator that has ended, or has met damage, has the key None; its `status` raises then.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from rocksdict import RdictIter
 
@@ -16,7 +14,7 @@ __all__ = ["TOO_MANY_MARKS", "Lasts", "lasts_of", "stems_among", "stems_of", "va
 _PASSED_MAX: Final = 8  # to pass so many entries costs about as much as to seek
 TOO_MANY_MARKS: Final = "Too many internal keys skipped"  # says an iterator that was told a limit
 
-Lasts: TypeAlias = tuple[list[bytes | None], set[int]]  # values, and the places of unknown ones
+type Lasts = tuple[list[bytes | None], set[int]]  # values, and the places of unknown ones
 
 
 def values_of(entries: RdictIter, keys: Sequence[bytes]) -> list[bytes | None]:

@@ -1,7 +1,5 @@
 """Segment files: their names, their crash-safe creation, and a window for reading them in order."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import closing, suppress

@@ -6,8 +6,6 @@ One that cannot be opened is `index.unusable` while a start tries to rebuild it 
 One whose files RocksDB might wrongly delete has links to them in `index.kept` during a start.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

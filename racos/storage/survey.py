@@ -5,8 +5,6 @@ it, also through the segments that a start does not read, and says of each findi
 What counts as durable, and so as damage when it cannot be read, is the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from typing import NamedTuple

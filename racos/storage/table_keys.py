@@ -8,8 +8,6 @@ The layout is format 5 without compression, as `racos.storage.index.index_option
 of entries, a block that lists those, and a footer that says where the list is.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

@@ -8,8 +8,6 @@ would else take the memory of all members at once. So that removing it does not 
 is a spare, which is written second.
 """
 
-from __future__ import annotations
-
 import logging
 import struct
 from contextlib import closing

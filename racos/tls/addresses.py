@@ -1,7 +1,5 @@
 """Whether who dials comes from a place that its certificate names, as etcd asks of members."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Iterable
@@ -39,7 +37,7 @@ async def _is_at(address: str, names: Iterable[str]) -> bool:
         if not name.startswith("*"):
             try:
                 entries = await loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-            except (OSError, UnicodeError):  # the second: nobody can have that name
+            except OSError, UnicodeError:  # the second: nobody can have that name
                 continue
             if any(entry[4][0] == address for entry in entries):
                 return True

@@ -1,7 +1,5 @@
 """Makes certificates: an authority, what it signs for members and clients, and self-signed ones."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
@@ -88,7 +86,7 @@ def is_of_a_member(cert_file: Path) -> bool:
     try:
         extensions = x509.load_pem_x509_certificate(cert_file.read_bytes()).extensions
         return _SERVER in extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
-    except (OSError, ValueError, x509.ExtensionNotFound):
+    except OSError, ValueError, x509.ExtensionNotFound:
         return False
 
 

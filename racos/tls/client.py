@@ -1,7 +1,5 @@
 """How a client proves who it is and whom it trusts: etcdctl's variables and options."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from typing import NamedTuple, Self

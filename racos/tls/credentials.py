@@ -4,14 +4,12 @@ Every new connection asks for it, and gets what the files hold then. Files that 
 of which only some are replaced yet, are told once, and what was there before goes on.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import ssl
 from collections.abc import Coroutine
 from datetime import UTC, datetime, timedelta
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from racos.tls.addresses import misplaced
 from racos.tls.peer_names import (
@@ -29,7 +27,7 @@ __all__ = ["Credentials"]
 
 _SOON = timedelta(days=14)
 
-_Signature: TypeAlias = tuple[tuple[int, ...] | None, ...]
+type _Signature = tuple[tuple[int, ...] | None, ...]
 
 log = logging.getLogger(__name__)
 

@@ -1,18 +1,16 @@
 """Who the other end is, by the certificate that OpenSSL has accepted."""
 
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from racos.tls.pem import TlsFileError, read_blocks
 
 __all__ = ["common_name", "hosts", "is_for_host", "revoked_serials", "serials"]
 
-Certificate: TypeAlias = dict[str, Any]  # as ssl decodes it; empty if none was checked
+type Certificate = dict[str, Any]  # as ssl decodes it; empty if none was checked
 
 
 def common_name(certificate: Certificate) -> str:
@@ -49,7 +47,7 @@ def is_for_host(certificate: Certificate, host: str) -> bool:
 
 def serials(connection: ssl.SSLObject) -> list[int]:
     """The serial numbers of all certificates that the other end has shown."""
-    # Public only from Python 3.13 on, and there without the decoded form.
+    # The public method of that name gives them only in their encoded form.
     shown = cast("Any", connection)._sslobj.get_unverified_chain() or ()
     return [int(certificate.get_info()["serialNumber"], 16) for certificate in shown]
 

@@ -1,8 +1,6 @@
 """PEM files as people save them: text around the blocks, Windows line ends, marks of an encoding,
 several certificates in any order, certificate and key in one file."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

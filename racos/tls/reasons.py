@@ -1,7 +1,5 @@
 """What OpenSSL's errors mean, in words that complete "peer ..." or "client ..."."""
 
-from __future__ import annotations
-
 import re
 import ssl
 
@@ -20,6 +18,7 @@ _ALERTS_OF_CERTIFICATES = frozenset(
         "UNSUPPORTED_CERTIFICATE",
     )
 )
+_BAD_RECORD = "sent a record that is damaged, or was changed on its way"
 _REASONS = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "shows no certificate",
     "HTTP_REQUEST": "speaks plain HTTP where TLS is wanted",
@@ -29,6 +28,8 @@ _REASONS = {
     "UNSUPPORTED_PROTOCOL": "speaks no TLS version that is allowed here",
     "VERSION_TOO_LOW": "speaks no TLS version that is allowed here",
     "NO_SHARED_CIPHER": "has no cipher suite in common with this end",
+    "DECRYPTION_FAILED_OR_BAD_RECORD_MAC": _BAD_RECORD,
+    "RECORD_LAYER_FAILURE": _BAD_RECORD,  # newer OpenSSLs tell Python no more than that
     "UNEXPECTED_EOF_WHILE_READING": "closed the connection during the handshake",
 }
 

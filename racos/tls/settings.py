@@ -1,7 +1,5 @@
 """What the TLS flags say, checked as far as that goes without the files."""
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass
 

@@ -6,13 +6,11 @@ buffers in memory. It costs as much CPU as uvloop's for large messages and a lit
 ones, as it joins what came in one read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 from racos.tls.peer_names import common_name
 from racos.tls.reasons import TlsError, explain
@@ -20,10 +18,10 @@ from racos.tls.turnstile import Turnstile
 
 __all__ = ["TlsStream", "Verify"]
 
-Data: TypeAlias = bytes | bytearray | memoryview
+Data = bytes | bytearray | memoryview
 # Looks at a peer that OpenSSL has accepted, and its address: the reason if it is to be refused all
 # the same, maybe later.
-Verify: TypeAlias = Callable[[ssl.SSLObject, str], str | Coroutine[Any, Any, str | None] | None]
+type Verify = Callable[[ssl.SSLObject, str], str | Coroutine[Any, Any, str | None] | None]
 
 _RECORD_BYTES: Final = 16 * 1024  # the most that one record holds
 _JOIN_BYTES_MAX: Final = 64 * 1024  # pieces of more than that are not copied together

@@ -1,7 +1,5 @@
 """Handshakes take a millisecond or more: when many connect at once, other work goes on between."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

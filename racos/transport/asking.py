@@ -1,7 +1,5 @@
 """A member that begins in a cluster that is there asks one of the others who the members are."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

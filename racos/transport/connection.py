@@ -5,8 +5,6 @@ that each direction is watched, bounded and replaced on its own. Only what conce
 itself may come back: see `racos.transport.twofold`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Sequence

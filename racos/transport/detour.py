@@ -5,8 +5,6 @@ a tenth of a second late. To both of them a detour is a connection like any othe
 handshake, so nothing above the mesh knows of it. The third one's part is `racos.transport.passage`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping

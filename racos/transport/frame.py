@@ -7,11 +7,9 @@ once and never waited for; the other one covers everything after the head. Large
 straight into a buffer of their size: the decoder lends out the place for the next bytes.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from crc32c import crc32c
 
@@ -75,7 +73,7 @@ def encode(header: bytes, blobs: Sequence[Buffer] = ()) -> list[Buffer]:
 _new = tuple.__new__  # makes a named tuple without a call of Python
 
 # Of a head: CRC of the body, length of the body, length of the header, blob count.
-_Head: TypeAlias = tuple[int, int, int, int]
+type _Head = tuple[int, int, int, int]
 
 
 class Decoder:

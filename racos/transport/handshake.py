@@ -1,7 +1,5 @@
 """The first frame each way on a connection between replicas: who is speaking to whom. No I/O."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

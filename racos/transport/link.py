@@ -3,19 +3,17 @@
 The mesh implements it over TCP; a simulated network can take its place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from racos.transport.frame import Buffer
 
 __all__ = ["FrameHandler", "LaneHandler", "Link"]
 
 # Called with the sender's lane, the frame's header and its blobs.
-FrameHandler: TypeAlias = Callable[[int, bytes, Sequence[Buffer]], None]
+type FrameHandler = Callable[[int, bytes, Sequence[Buffer]], None]
 # Called with a lane whose link came up or went down.
-LaneHandler: TypeAlias = Callable[[int], None]
+type LaneHandler = Callable[[int], None]
 
 
 class Link(Protocol):

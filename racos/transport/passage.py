@@ -1,8 +1,6 @@
 """What a member does for another one's detour (`racos.transport.detour`): it dials the peer that is
 meant, and passes frames on as they are. If either connection ends, so does the other."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

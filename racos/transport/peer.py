@@ -1,7 +1,5 @@
 """What the mesh knows of one other replica: where it is, and the connections with it."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Iterable, Sequence

@@ -7,8 +7,6 @@ connection each way, over another network than the first: see `racos.transport.t
 cannot be reached is sought through the others meanwhile: see `racos.transport.detour`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence

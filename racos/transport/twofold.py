@@ -12,8 +12,6 @@ arrive in their order, as long as a connection lasts; a large one may come after
 were sent later. The protocol allows that, and more (`racos.sim.network`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from functools import partial

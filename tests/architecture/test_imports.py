@@ -1,7 +1,5 @@
 """The import contracts of setup.cfg hold."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

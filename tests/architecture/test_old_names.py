@@ -3,8 +3,6 @@
 `old_names.txt` says what that was: each module, and the public names that were defined in it.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from importlib import import_module
@@ -26,6 +24,15 @@ def test_a_module_has_the_names_that_it_had(name: str) -> None:
     if name.split(".")[0] not in FOLDERS:
         assert module is import_module(MOVED.get(name, name))
         assert module.__name__ == module.__spec__.name == MOVED.get(name, name)
+
+
+def test_unions_of_classes_can_be_asked_for_their_instances():
+    """An alias made by a `type` statement cannot."""
+    command, messages = import_module("racos.mvcc.command"), import_module("racos.core.messages")
+    assert isinstance(command.Put(b"key", b"value"), command.Command)
+    assert isinstance(b"value", command.Value)
+    for union in (command.Operation, command.Result, messages.Message, messages.Record):
+        assert not isinstance("text", union)
 
 
 @pytest.mark.parametrize("name", RETIRED)

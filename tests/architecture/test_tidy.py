@@ -1,7 +1,5 @@
 """What the linters do not check: sizes of functions, words that must not be here."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

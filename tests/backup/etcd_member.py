@@ -1,7 +1,5 @@
 """An etcd's data directory as small as it can be: a database and a log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

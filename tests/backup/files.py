@@ -1,7 +1,5 @@
 """Backups made in a test: of given buckets, or of a store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path

@@ -1,7 +1,5 @@
 """bbolt files: what is written is read back, and what is damaged is not."""
 
-from __future__ import annotations
-
 import random
 from itertools import pairwise
 from pathlib import Path

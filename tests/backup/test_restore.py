@@ -1,7 +1,5 @@
 """From a backup to members that start from it, all of them equal."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import os

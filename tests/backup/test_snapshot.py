@@ -1,7 +1,5 @@
 """Backups of a store: one revision, whole, whatever happens while they are made."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Sequence
 from pathlib import Path

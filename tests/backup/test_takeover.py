@@ -1,7 +1,5 @@
 """A member started from the data directory of an etcd: what it has then, and what is refused."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

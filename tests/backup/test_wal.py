@@ -1,7 +1,5 @@
 """etcd's write-ahead log: read to its end, or refused at the place that is wrong."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A transport that keeps what is written, and frames as a server would send them."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import cast

@@ -1,7 +1,5 @@
 """A store in memory that answers KV requests, to check the workloads' checks."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from bench.workload import PUT_PATH, RANGE_PATH, Call, Values, Workload, framed, key_of, message

@@ -1,7 +1,5 @@
 """The command itself, as a user runs it, against stock etcd."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -1,7 +1,5 @@
 """No socket outlives its use: the loop may end right after it, whatever the server does."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

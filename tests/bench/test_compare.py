@@ -1,7 +1,5 @@
 """Who is measured when and on what: order of clusters, filling, nodes down, memory."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Are the draws what their names say: counted over many, against the exact probabilities."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Watchers and their writers: what they make of events, and both against stock etcd."""
 
-from __future__ import annotations
-
 import asyncio
 from time import monotonic
 

@@ -1,7 +1,5 @@
 """Streams of messages both ways, on a connection whose peer the test plays."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.feeds import Feed

@@ -1,7 +1,5 @@
 """The Kubernetes-like mix: what it asks, and that wrong answers and wrong events are found."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

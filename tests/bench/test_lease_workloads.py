@@ -1,7 +1,5 @@
 """What the lease workloads ask, and that wrong answers are found."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.leases import TTL_S, GrantAll, Grants, KeepAlives

@@ -1,7 +1,5 @@
 """Workloads in a store that others use, and that earlier runs have used."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

@@ -1,7 +1,5 @@
 """The load generator against real servers: stock etcd (Go) and our own."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

@@ -1,7 +1,5 @@
 """The mixed, page and transaction workloads: what they ask, and that wrong answers are found."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Arrivals of an open loop: when they are due, whoever takes them."""
 
-from __future__ import annotations
-
 import asyncio
 from time import monotonic
 

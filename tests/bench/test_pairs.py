@@ -34,7 +34,7 @@ async def test_both_keys_get_the_value_at_one_revision_also_after_an_earlier_run
         assert [await play(pairs, backend, n) - first for n in range(5)] == [0, 1, 2, 3, 4]
     kvs = backend.range(Range(b"\0", b"\0")).kvs
     assert [kv.mod_revision for kv in kvs] == [10, 10, 11, 11, 9, 9]
-    assert all(map(VALUES.matches, [3, 3, 4, 4, 2, 2], [kv.value for kv in kvs]))
+    assert all(map(VALUES.matches, [3, 3, 4, 4, 2, 2], [kv.value for kv in kvs], strict=True))
 
 
 def pair_in(answer):

@@ -1,7 +1,5 @@
 """Pictures, read as text: an SVG file tells each text that it shows in a comment."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Single questions that cannot be answered end with a line that says why."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.probe import back_up, member_status

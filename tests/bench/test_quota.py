@@ -1,7 +1,5 @@
 """Servers that ran before the benchmark still take writes after it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Where a run keeps its clusters, and what runs that were killed leave behind."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

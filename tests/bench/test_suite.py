@@ -1,7 +1,5 @@
 """Suites: parts measured and kept one by one, and their table."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the workloads of watches ask, and that wrong answers are found."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.watching import PAST, Creations, Replays

@@ -1,7 +1,5 @@
 """A server for the tests of one module, and one real cluster for all that need one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

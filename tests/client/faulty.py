@@ -1,7 +1,5 @@
 """A cluster that fails at every point of a call, over the real services and store."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable

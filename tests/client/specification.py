@@ -4,8 +4,6 @@ A client *proposes* a write; from then on it is open. An open write may be *comm
 *ruled out*; both are for good. What clients are told must be true then and stay true.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 

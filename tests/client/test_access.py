@@ -1,7 +1,5 @@
 """TLS, users, and members that come and go, on a cluster that asks who calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The client on a server of its own: what its parts promise while nothing fails."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Values of some megabytes on real members, of which one is killed: whole, or as before."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Values of any size, on a server of its own: whole, at one revision, and nothing left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """What a client is told of its writes is true, whatever fails: seeded runs against the model."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random
@@ -161,7 +159,7 @@ def test_each_increment_counts_once() -> None:
                     try:
                         session.put("n", str(int(await session.get("n") or 0) + 1))
                         await session.commit()
-                    except (NotExecuted, Unavailable):
+                    except NotExecuted, Unavailable:
                         continue
                     except Unknown as unknown:
                         if await writer.resolve(unknown.key, 1000.0) is None:

@@ -1,7 +1,5 @@
 """A member that hangs or is slow costs neither a lease nor more time than a call has."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Real members are killed and paused while clients write: nobody is told anything wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time
@@ -116,7 +114,7 @@ async def test_counters_count_each_increment_once(cluster: LocalCluster) -> None
 
         try:
             await client.atomically(body)
-        except (NotExecuted, Unavailable):
+        except NotExecuted, Unavailable:
             return
         except Unknown as error:
             if not await resolved(client, error):
@@ -136,7 +134,7 @@ async def test_a_watch_tells_each_event_once(cluster: LocalCluster) -> None:
     async def write(client: Client, number: int) -> None:
         try:
             await client.put(f"e/{number}", "")
-        except (NotExecuted, Unknown):
+        except NotExecuted, Unknown:
             return
 
     async with Client(cluster.endpoints()) as client:

@@ -1,7 +1,5 @@
 """Clusters of stand-in nodes: real processes that start in milliseconds."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Further flags: `--deaf` never listens, `--die=TEXT` prints the text and ends wit
 `--silent-end` ends without a word, `--alone` is never ready.
 """
 
-from __future__ import annotations
-
 import signal
 import socket
 import sys

@@ -1,8 +1,6 @@
 """When the alerts of cluster/deploy fire, and that Prometheus takes what the dashboard asks: by
 promtool, which comes with Prometheus."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """`racos certs`: what it writes, says, and leaves alone."""
 
-from __future__ import annotations
-
 import shlex
 import ssl
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The Helm chart, by the real helm: it gives what the manifests have, and what its values say."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`racos cluster` and `racos-etcd` with the real server, as a person uses them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

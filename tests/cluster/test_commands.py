@@ -1,7 +1,5 @@
 """`racos cluster` with stand-in nodes: what commands print, and their one line on a mistake."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,8 +1,6 @@
 """What is in cluster/deploy: manifests that Kubernetes takes, whose command lines start members;
 alerts and a dashboard whose metrics there are."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

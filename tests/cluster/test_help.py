@@ -1,7 +1,5 @@
 """`racos .. --help`, of every command: at once, whole, with what the options are and default to."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 RACOS_IMAGE=racos python -m pytest tests/cluster/test_image.py
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Processes are told apart by start time, signalled exactly, and may die with their parent."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """What a node's command line answers before there is a node."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`racos service`: the files it writes are what systemd takes, and start a member."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

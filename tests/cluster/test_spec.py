@@ -1,7 +1,5 @@
 """Addresses of a local cluster, and the file that remembers it."""
 
-from __future__ import annotations
-
 import json
 import socket
 from pathlib import Path

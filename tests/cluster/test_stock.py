@@ -1,7 +1,5 @@
 """Stock etcd behind the supervisor, and the demonstration run against it as the oracle."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

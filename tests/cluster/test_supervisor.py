@@ -1,7 +1,5 @@
 """Starting, killing, pausing and restarting nodes, and every way in which a start can fail."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """`racos top`: figures of members that answer, and of those that do not."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """`racos put`, `get`, `del` and `tidy`: what they write where, and their one line on a mistake."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

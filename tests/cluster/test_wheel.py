@@ -1,7 +1,5 @@
 """What `pip install racos` leaves: packages under names of its own, beside those of others."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What of an answer is the same, whoever gives it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from google.protobuf.message import Message

@@ -1,7 +1,5 @@
 """Asks a server by gRPC, or its JSON gateway for the same, as a share of the random calls does."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

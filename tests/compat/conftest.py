@@ -3,8 +3,6 @@
 `our_address` is the seam: each of its parameters is one more server held to the same answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 None is refused for what another one does meanwhile, but for a compaction.
 """
 
-from __future__ import annotations
-
 import random
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Two servers to send the same calls to: a real etcd process, and ours."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """The store's vocabulary spoken to a real etcd: commands out, results and refusals back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A real etcd of one node, for as long as a test module needs it."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -4,12 +4,10 @@ Answers must be equal except for ids and terms. Revisions are written and compar
 revision at which the scenario began, so the servers need not have the same past.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import grpc
 from google.protobuf.descriptor import MethodDescriptor
@@ -20,7 +18,6 @@ from etcdshim.pb import election_pb2, health_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from tests.compat.search import version
 
-M = TypeVar("M", bound=Message)
 PATIENCE_S = 10.0
 LONG_S = 300.0  # for calls that wait for others
 # What may be wrong with an operation of a transaction. Of several, Racos names the first one, as
@@ -69,7 +66,7 @@ def is_same(path: str, etcd: Any, ours: Any) -> bool:
     return False
 
 
-def shifted(message: M, by: int) -> M:
+def shifted[M: Message](message: M, by: int) -> M:
     """A copy with `by` added to every positive revision."""
     copy = type(message)()
     copy.CopyFrom(message)
@@ -77,7 +74,7 @@ def shifted(message: M, by: int) -> M:
     return copy
 
 
-def plain(message: M, base: int) -> M:
+def plain[M: Message](message: M, base: int) -> M:
     """A copy with revisions relative to `base` and without what may differ between servers."""
     copy = type(message)()
     copy.CopyFrom(message)

@@ -1,7 +1,5 @@
 """Short ways to write requests, and a seeded generator of random ones."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -4,8 +4,6 @@ Usually they are short. With `RACOS_COMPARE_SEED`, `RACOS_COMPARE_CALLS` and ano
 PATH, they are a search.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Prints the bound address and serves until standard input ends, so that it never outlives its parent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ Both begin without users, and are this test's own: once callers are asked, nobod
 them. What etcd 3.5.1 lets pass, and later ones refuse, is in tests/etcdshim/test_auth.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from typing import Any, NamedTuple

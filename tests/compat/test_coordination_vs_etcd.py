@@ -1,7 +1,5 @@
 """The Lock and Election services of a real etcd and of ours: the same turns, answers and errors."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Stock etcdctl against ours: what a person would type first."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What only a store without a past shows: the first revisions and the first compaction."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 Ids and terms are left out. Revisions are written `@N` and compared from where a test began.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Iterator

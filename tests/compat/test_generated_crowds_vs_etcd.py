@@ -4,8 +4,6 @@ Their answers name revisions. In that order they go to an etcd, one by one, and 
 same; and watchers of the members must have seen what etcd's sees.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing

@@ -3,8 +3,6 @@
 Most of them are wrong in some way, so this is about what is refused, with which code and text.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from pathlib import Path

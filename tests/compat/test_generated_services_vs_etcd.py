@@ -4,8 +4,6 @@ A single etcd and a single server of ours begin empty and see the same calls, so
 equal. What is different by design (docs/differences.md) is not asked.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable

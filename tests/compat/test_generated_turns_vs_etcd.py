@@ -4,8 +4,6 @@ One call follows the other; those that have to wait do so at both. After each ca
 are the same, whoever stands first has its answer, and whoever observes has heard of it.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

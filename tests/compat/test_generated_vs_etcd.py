@@ -4,8 +4,6 @@ Both begin empty and see the same calls in the same order, so even revisions are
 before 3.6 lets callers do what later ones refuse: with such a one, only root asks.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable

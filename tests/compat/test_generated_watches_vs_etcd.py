@@ -4,8 +4,6 @@ What a watcher is told is compared event by event, however it is grouped into an
 step whose outcome would depend on how far a server has come, both tell all that there is.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from itertools import zip_longest

@@ -4,8 +4,6 @@ Where etcd 3.5.1, the oracle, differs from the 3.6 behaviour we follow, the call
 and named: an unknown sort option (refused since 3.6, ignored before; tests/etcdshim/test_kv.py).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

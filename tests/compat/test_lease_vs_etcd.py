@@ -1,7 +1,5 @@
 """The Lease service of a real etcd and of ours: the same answers, events and endings."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The small services on the wire: health, status, members, and refused changes of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcdshim.pb import health_pb2

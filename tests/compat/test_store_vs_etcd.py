@@ -1,7 +1,5 @@
 """The same seeded calls to the store and to a real etcd, one by one: every answer must be equal."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator

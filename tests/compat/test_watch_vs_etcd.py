@@ -8,8 +8,6 @@ here and tested in tests/etcdshim/test_watch.py alone:
 - start at a compacted delete: 3.5.1 loses the tombstone (fixed in 3.5.16).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from etcdshim.pb import kv_pb2

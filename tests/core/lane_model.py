@@ -2,8 +2,6 @@
 come to (reckoned here anew, from the order of batches alone), and what must not be said then.
 """
 
-from __future__ import annotations
-
 import re
 
 from racos.core.config import Change, Config

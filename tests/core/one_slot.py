@@ -6,8 +6,6 @@ absence and the coin are random: none of them may matter to safety. Every promis
 once; restarts, lanes and reads are left to the schedules.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from itertools import combinations

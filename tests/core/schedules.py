@@ -7,8 +7,6 @@ coverage, and that everything settles once a quorum is healed. Not checked: valu
 disk damage (the log loses its unsynced end only).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Only the vows are real here. Messages take any time; replicas start when they li
 disks as long as no more than f are without memory in a cluster that has begun.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from heapq import heappop, heappush

@@ -1,7 +1,5 @@
 """The common coin: one fair bit for each secret, slot and phase, the same wherever it is asked."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Epochs as a function of the round: tables, and the window that keeps everybody to one answer."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.config import Change, Config, Configs

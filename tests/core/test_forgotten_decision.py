@@ -1,8 +1,6 @@
 """Who took a batch from the history has said nothing about its slot. If a crash takes the decision
 from all that come back, it has to: they may be too few without it."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import UNSURE, Ask, Payload, PayRecord, Skip, State, StateRecord, Vote

@@ -1,7 +1,5 @@
 """Rounds with another number of replicas: positions, ends, and that nobody speaks behind an end."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.generations import Generations

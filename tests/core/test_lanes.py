@@ -1,7 +1,5 @@
 """Lanes: chain links in any order, reservations before use."""
 
-from __future__ import annotations
-
 import random
 from itertools import pairwise, permutations
 

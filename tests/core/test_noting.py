@@ -1,7 +1,5 @@
 """When the log is told which batches were applied."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import AppliedRecord

@@ -1,7 +1,5 @@
 """One slot never decides two ways, nor what f losses destroy; and the search finds seeded bugs."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

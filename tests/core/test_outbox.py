@@ -1,7 +1,5 @@
 """The outbox: promises wait for their record, neighbours are joined."""
 
-from __future__ import annotations
-
 from racos.core.messages import (
     Ask,
     Decide,

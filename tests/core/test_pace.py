@@ -1,7 +1,5 @@
 """The wait for stragglers follows what was measured of the quick ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.pace import REST_SECONDS_MAX, REST_SECONDS_MIN, SAMPLES_MIN, Pace

@@ -1,7 +1,5 @@
 """Suspicion and slowness."""
 
-from __future__ import annotations
-
 from racos.core.messages import Beat
 from racos.core.peers import (
     BEHIND_WINDOWS,

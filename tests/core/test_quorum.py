@@ -1,7 +1,5 @@
 """Quorum arithmetic against brute force, for every configuration of up to 9 voters."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from itertools import combinations

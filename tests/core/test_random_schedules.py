@@ -4,8 +4,6 @@ reads and coverage never break, and everything settles once a quorum is healed.
 RACOS_SEEDS=300 runs more of them. A failing seed is pinned below with what it found.
 """
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Read leases: what a replica keeps to, and when it may read without a question."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import LeaseAsk, LeaseGrant, Message, Notice

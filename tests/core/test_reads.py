@@ -1,7 +1,5 @@
 """The read barrier: which answers count for which read."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.reads import Barrier

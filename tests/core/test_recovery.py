@@ -1,7 +1,5 @@
 """What a replay of the log becomes."""
 
-from __future__ import annotations
-
 from racos.core.messages import (
     AppliedRecord,
     Payload,

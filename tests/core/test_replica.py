@@ -1,7 +1,5 @@
 """The facade: what one replica does with single inputs, without a world around it."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.effects import Chunk, Effects

@@ -1,7 +1,5 @@
 """What outlives a restart for the read barrier, and when a further reservation counts."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import (

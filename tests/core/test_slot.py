@@ -1,7 +1,5 @@
 """Verdict tables of one slot: what is said and held -> vote, state, decision (rules 3 to 6)."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Who proposes to switch a lane off or on, and when."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.config import Change, Config, Configs

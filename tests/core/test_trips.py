@@ -1,7 +1,5 @@
 """Round trips: what is timed, and what waits are made of them."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

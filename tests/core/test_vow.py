@@ -1,7 +1,5 @@
 """A replica without memory: how it finds out up to where it must keep silent, and that it does."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.lanes import REACH_WINDOWS

@@ -1,7 +1,5 @@
 """The window: frontier, skipped slots, bounds."""
 
-from __future__ import annotations
-
 from racos.core.window import FORGOTTEN, LINKS_REACH, Window
 
 

@@ -4,8 +4,6 @@ was not synced, crashes and restarts, and the checks that must hold after every 
 Only the core is here (payloads are opaque); the whole node has its own tests.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from itertools import combinations

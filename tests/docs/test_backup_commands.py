@@ -1,7 +1,5 @@
 """Every command of docs/backup.md runs as it stands there, for somebody who followed the README."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

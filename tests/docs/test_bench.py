@@ -1,7 +1,5 @@
 """What docs/bench.md tells people to type is understood, and its table has every workload."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The examples of docs/client.md and the programs in docs/examples run as they stand there."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

@@ -1,7 +1,5 @@
 """Every line of docs/json-gateway.md that is to be typed has an answer."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Every command of docs/lost-quorum.md runs as it stands there, after two of three members died."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """What docs/mqtt.md tells people to type and to set exists."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

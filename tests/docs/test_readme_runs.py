@@ -1,7 +1,5 @@
 """Runs what the README tells people to type, on free ports, in something like a fresh clone."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """docs/robustness.md speaks of tests that exist, and of all of them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

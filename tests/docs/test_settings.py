@@ -1,7 +1,5 @@
 """docs/settings.md: its file is understood, and its tables say what the flags do."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

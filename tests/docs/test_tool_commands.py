@@ -1,7 +1,5 @@
 """What docs/{simulator,exploration,queue-engine}.md tell people to type is understood."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The whole of docs/tutorial.md in one shell, as somebody types it who followed the README."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

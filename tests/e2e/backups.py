@@ -1,7 +1,5 @@
 """What two systems must have in common when one was restored from the other's backup."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence

@@ -1,10 +1,8 @@
 """Typed calls of etcd's API over a plain grpcio channel."""
 
-from __future__ import annotations
-
 import queue
 import threading
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 from google.protobuf.message import Message
@@ -12,7 +10,6 @@ from google.protobuf.message import Message
 from etcdshim.pb import kv_pb2
 from etcdshim.pb import rpc_pb2 as pb
 
-M = TypeVar("M", bound=Message)
 TIMEOUT = 20.0  # seconds
 
 
@@ -44,7 +41,7 @@ class Client:
     def status(self) -> pb.StatusResponse:
         return self._call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
 
-    def _call(self, path: str, request: Message, response: type[M]) -> M:
+    def _call[M: Message](self, path: str, request: Message, response: type[M]) -> M:
         call = self.channel.unary_unary(
             f"/etcdserverpb.{path}",
             request_serializer=type(request).SerializeToString,

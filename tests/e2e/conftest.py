@@ -1,7 +1,5 @@
 """One real cluster of three and one stock etcd, started once for the whole session."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests of every kind, made from etcd's .proto files, with the extremes of each field."""
 
-from __future__ import annotations
-
 from google.protobuf.descriptor import FieldDescriptor as Field
 from google.protobuf.message_factory import GetMessageClass
 

@@ -5,8 +5,6 @@ at which the scenario began; printed revisions are compared, and returned, in th
 terms and addresses are left out.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import select

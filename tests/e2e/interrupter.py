@@ -69,7 +69,7 @@ def main():
     command = typer.main.get_command(commands.app)
     assert outcome(command, words) is None  # all is imported now
     gc.freeze()
-    gc.disable()  # Python 3.11 may crash if a profile ends during a collection
+    gc.disable()  # collections would come at other places from run to run
     interrupter = Interrupter()
     signal.signal = interrupter.follow
     while True:

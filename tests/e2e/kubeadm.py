@@ -3,8 +3,6 @@
 There is no kubelet. `Host.run` does its part: it starts a static pod's command as a process.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -184,6 +182,6 @@ class Host:
 def _succeeds(call: Callable[[], object]) -> bool:
     try:
         call()
-    except (Refused, OSError):
+    except Refused, OSError:
         return False
     return True

@@ -1,7 +1,5 @@
 """Kubernetes' API server and controllers as processes of this machine, and a client of them."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import secrets
@@ -71,7 +69,7 @@ class ApiServer:
     def is_ready(self) -> bool:
         try:
             return self.text("GET", "/readyz") == "ok"
-        except (Refused, OSError):
+        except Refused, OSError:
             return False
 
     def kubeconfig(self) -> Path:

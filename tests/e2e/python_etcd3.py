@@ -4,8 +4,6 @@ A program of its own, because the generated code of etcd3 needs protobuf's pure 
 that is chosen once for a whole process.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

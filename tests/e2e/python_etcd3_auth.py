@@ -4,8 +4,6 @@ given, with the files of an authority, a key and a certificate: it sends tokens 
 A program of its own, as python_etcd3.py.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

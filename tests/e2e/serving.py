@@ -1,7 +1,5 @@
 """`racos serve` as a person starts it: real processes, what they print, how they end."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`racos get --as-of` on real members, also after a restart of all of them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime
 

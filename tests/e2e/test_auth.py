@@ -1,7 +1,5 @@
 """A cluster that asks its callers who they are, used with etcdctl and python-etcd3."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

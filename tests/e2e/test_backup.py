@@ -1,7 +1,5 @@
 """Backups between Racos and stock etcd, by the programs that operators use."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """`racos cluster` misused: one clear line, an exit code, and nothing done."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Starts that must be refused: one clear line, an exit code, and not a byte of data changed."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

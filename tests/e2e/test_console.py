@@ -1,7 +1,5 @@
 """The console: its files, and what a real browser makes of them."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

@@ -1,7 +1,5 @@
 """Members that compare themselves: one whose disk says something else is found and named."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import time

@@ -1,7 +1,5 @@
 """More clients than there are file descriptors: some are refused, and the node goes on."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import time

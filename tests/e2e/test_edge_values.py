@@ -1,7 +1,5 @@
 """Whatever a request holds, it is carried out or refused: members go on, and can be backed up."""
 
-from __future__ import annotations
-
 import random
 import re
 from contextlib import ExitStack

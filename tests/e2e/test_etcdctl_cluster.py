@@ -1,7 +1,5 @@
 """What etcdctl shows of the cluster, and what it is told of the services that are not built."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from typing import Any

@@ -1,7 +1,5 @@
 """put, get, del and compaction of stock etcdctl, with every flag: what etcd answers, Racos does."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e.etcdctl import Both

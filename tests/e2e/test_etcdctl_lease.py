@@ -1,7 +1,5 @@
 """Stock etcdctl's lease commands, and what it builds on leases, on both systems."""
 
-from __future__ import annotations
-
 import re
 import signal
 from typing import NamedTuple

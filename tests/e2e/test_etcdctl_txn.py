@@ -1,7 +1,5 @@
 """Transactions of stock etcdctl, typed as one types them: compares, then, else."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e.etcdctl import Both

@@ -1,7 +1,5 @@
 """Watches of stock etcdctl: old revisions, prefixes, previous values, progress, compaction."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e.etcdctl import Both

@@ -1,7 +1,5 @@
 """A directory that an earlier version wrote opens whole, also one whose state was torn."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """An etcd's data directory taken over by Racos: killed at a busy moment, nothing is lost."""
 
-from __future__ import annotations
-
 import random
 import re
 import shutil

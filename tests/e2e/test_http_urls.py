@@ -1,7 +1,5 @@
 """Flags that say who may ask what on which port, on a running server."""
 
-from __future__ import annotations
-
 import http.client
 from pathlib import Path
 

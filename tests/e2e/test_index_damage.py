@@ -1,7 +1,5 @@
 """A node whose index is gone, old or damaged: it answers rightly all the same, or says why not."""
 
-from __future__ import annotations
-
 import fcntl
 import random
 import shutil

@@ -1,7 +1,5 @@
 """kubeadm, with the patch of the manual, makes control planes on Racos, and takes them away."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import ExitStack, closing

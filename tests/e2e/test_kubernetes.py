@@ -1,7 +1,5 @@
 """Kubernetes' own API server and controllers keep their objects in a cluster of three."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import re

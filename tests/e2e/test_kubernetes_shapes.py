@@ -1,7 +1,5 @@
 """The calls that kube-apiserver sends, in the shapes in which it sends them, to a real cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """What a server logs, and where, as a collector of logs finds it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Answers of megabytes arrive whole, by gRPC and as JSON."""
 
-from __future__ import annotations
-
 import json
 import random
 import urllib.request

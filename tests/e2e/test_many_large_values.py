@@ -1,7 +1,5 @@
 """One request about more large values than a member fetches at a time."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """etcd's dashboards and alerts find what they read: names, types, words and labels as in etcd."""
 
-from __future__ import annotations
-
 import re
 import time
 

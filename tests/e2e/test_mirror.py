@@ -1,7 +1,5 @@
 """`etcdctl make-mirror` moves keys from stock etcd to Racos and back, and follows changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.e2e.etcdctl import Both, read_lines

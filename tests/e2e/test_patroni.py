@@ -1,7 +1,5 @@
 """Patroni keeps a PostgreSQL cluster on Racos: it elects a leader, and another one without it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -90,7 +88,7 @@ class Postgres:
                 f"http://127.0.0.1:{self._rest}/patroni", timeout=5
             ) as all_:
                 told = json.load(all_)
-        except (HTTPError, OSError):
+        except HTTPError, OSError:
             return False
         return told["state"] in ("running", "streaming") and told["role"] in roles
 
@@ -119,7 +117,7 @@ def can_run() -> bool:
         tried = subprocess.run(
             [sys.executable, "-P", "-c", "import patroni"], cwd="/", timeout=30, **USER, check=False
         )  # type: ignore[call-overload]
-    except (LookupError, PermissionError):
+    except LookupError, PermissionError:
         return False
     return tried.returncode == 0
 

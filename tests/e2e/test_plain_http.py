@@ -1,7 +1,5 @@
 """HTTP/1.1 beside gRPC on the client port, as curl and probes send it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

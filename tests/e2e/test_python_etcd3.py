@@ -1,7 +1,5 @@
 """python-etcd3 as its users have it, in a process of its own, on two nodes of a real cluster."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Out of space: the same commands to stock etcd and to Racos, and what only Racos does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

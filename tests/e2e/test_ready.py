@@ -1,7 +1,5 @@
 """Who supervises a node hears of its state: service managers, probes on an address of their own."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """`racos recover`, and a member whose log is an old copy: refused until it is used."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable

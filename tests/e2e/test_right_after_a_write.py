@@ -1,8 +1,6 @@
 """One member has acknowledged a write, and the client's next call goes to another one, as with any
 client that is given several endpoints. In etcd that one has the write by then, nearly always."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from itertools import permutations

@@ -1,7 +1,5 @@
 """dbSize is what the disk holds, dbSizeInUse what of that is needed."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

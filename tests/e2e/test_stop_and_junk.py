@@ -1,7 +1,5 @@
 """How a node ends when it is told to, and what it does with bytes that are no request."""
 
-from __future__ import annotations
-
 import os
 import random
 import resource

@@ -1,7 +1,5 @@
 """A cluster with TLS everywhere: real nodes, etcdctl with certificates, rotation under load."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import os

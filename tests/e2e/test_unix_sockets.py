@@ -1,7 +1,5 @@
 """etcdctl on a Unix socket, with and without TLS."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A cluster of the first version is upgraded one member after the other, while clients go on."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """The erasure code over every shape and size: round trips, determinism, bad fragments detected."""
 
-from __future__ import annotations
-
 import ctypes
 import itertools
 import random

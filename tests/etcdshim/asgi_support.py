@@ -1,7 +1,5 @@
 """Servers and services the gRPC-over-ASGI tests run against."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Fixtures of the shim's transport tests."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

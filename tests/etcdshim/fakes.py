@@ -1,7 +1,5 @@
 """What the services need of the layer below, by hand: calls and streams without a network."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, contextmanager

@@ -1,7 +1,5 @@
 """Under which names plain HTTP may be asked."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

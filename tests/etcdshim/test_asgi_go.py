@@ -1,7 +1,5 @@
 """The layer as Go's gRPC client sees it: etcdctl against handlers that only look like etcd's."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sys

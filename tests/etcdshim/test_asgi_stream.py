@@ -1,7 +1,5 @@
 """Streams by a real gRPC client, on both servers."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import Any

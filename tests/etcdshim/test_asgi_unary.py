@@ -1,7 +1,5 @@
 """Unary calls by a real gRPC client, on both servers."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

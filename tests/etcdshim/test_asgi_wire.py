@@ -1,7 +1,5 @@
 """Framing, timeouts and status text, without a server."""
 
-from __future__ import annotations
-
 import gzip
 
 import pytest

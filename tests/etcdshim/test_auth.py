@@ -1,7 +1,5 @@
 """Users on: who is asked for what, over a memory backend; and the two kinds of token."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Compaction by itself: what the rules of etcd keep, and who does it."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import pairwise
 

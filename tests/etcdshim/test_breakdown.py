@@ -1,7 +1,5 @@
 """Whatever breaks inside, clients get etcd's words and may try again; the log names the cause."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Any

@@ -1,7 +1,5 @@
 """The Lock and Election services over the memory backend."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The JSON gateway over real connections, with the services over a memory backend."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

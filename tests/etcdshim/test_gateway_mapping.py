@@ -1,7 +1,5 @@
 """JSON to messages and back, and a body of many objects."""
 
-from __future__ import annotations
-
 import json
 import random
 

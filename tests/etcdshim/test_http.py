@@ -1,7 +1,5 @@
 """The plain HTTP surface over real HTTP/1.1 connections to our server, and the listener itself."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """The KV service: checks, their order and texts, and the shape of answers."""
 
-from __future__ import annotations
-
 import asyncio
 import tracemalloc
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """Puts of large values say the same whichever way they are decoded."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

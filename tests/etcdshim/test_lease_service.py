@@ -1,7 +1,5 @@
 """The Lease service over the memory backend, with time in the test's hands."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

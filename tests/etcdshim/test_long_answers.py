@@ -1,7 +1,5 @@
 """Answers that are made piece by piece are those that protobuf makes at once."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

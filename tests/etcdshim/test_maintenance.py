@@ -1,7 +1,5 @@
 """Alarms, the quota, hashes and backups, as clients meet them."""
 
-from __future__ import annotations
-
 import asyncio
 from hashlib import sha256
 from typing import cast

@@ -1,7 +1,5 @@
 """Streams that insist on a quorum end without one; the others wait."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

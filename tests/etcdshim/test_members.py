@@ -1,7 +1,5 @@
 """The Cluster service: one member in the place of another, and what is refused."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

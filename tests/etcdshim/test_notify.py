@@ -1,7 +1,5 @@
 """What a service manager gets, and that nothing it does wrong stops a node."""
 
-from __future__ import annotations
-
 import os
 import socket
 

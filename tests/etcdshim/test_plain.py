@@ -1,7 +1,5 @@
 """Plain puts, gets and transactions are answered without objects, as by the ordinary code."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

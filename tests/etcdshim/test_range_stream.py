@@ -1,7 +1,5 @@
 """RangeStream: a list in parts says what Range says in one."""
 
-from __future__ import annotations
-
 import asyncio
 from random import Random
 from typing import cast

@@ -1,7 +1,5 @@
 """The table of routes, and the small services: Status, Alarm, MemberList, AuthStatus, health."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import cast
 

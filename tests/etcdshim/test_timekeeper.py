@@ -1,7 +1,5 @@
 """Which revision was current when, as a member notes it, keeps it and tells it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

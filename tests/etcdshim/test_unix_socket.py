@@ -1,7 +1,5 @@
 """The file of a Unix socket: there while somebody listens, and never taken from who uses it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """The Watch service, rule by rule (one fake client, memory backend)."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """WatcherIndex against the naive answer."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

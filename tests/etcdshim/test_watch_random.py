@@ -6,8 +6,6 @@ then. A watcher that was overtaken by a compaction may end early, but without a 
 how events are batched.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ never change (`erasure/test_codec.py`), snapshots, crashes and damage of the ind
 (`storage/test_index*.py`).
 """
 
-from __future__ import annotations
-
 import pytest
 from rocksdict import Rdict, WriteBatch
 

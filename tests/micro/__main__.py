@@ -1,7 +1,5 @@
 """`python -m tests.micro`: what a put costs, by stage, in microseconds of CPU and in calls."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from pathlib import Path

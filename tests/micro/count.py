@@ -1,7 +1,5 @@
 """Counts calls: what a piece of code costs, as far as that can be said without a clock."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import Counter

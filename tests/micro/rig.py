@@ -5,8 +5,6 @@ between the replicas, logs, and RocksDB as the index. Only sockets and disks are
 and the order of things is always the same, so that counts of calls are as well.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,8 +1,6 @@
 """Samples where CPU time goes, by stage: no call is slowed down, as it would be by a profiler that
 notes each."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Which stage of a request a module's work belongs to."""
 
-from __future__ import annotations
-
 from types import FrameType
 from typing import Final
 

@@ -4,8 +4,6 @@ Calls and not time, so that a busy machine says the same as a quiet one. A limit
 after a change is either a mistake found, or to be raised here and in the document, knowingly.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """What later writes wait for while many keys are deleted: calls, most of them for a whole step."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

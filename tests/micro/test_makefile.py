@@ -1,7 +1,5 @@
 """`make micro` is what it is said to be, and every benchmark runs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

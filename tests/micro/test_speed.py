@@ -3,8 +3,6 @@
 Skipped in the ordinary run of the tests, in which test_makefile tries each of them once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ One connection, one stream each, and a backend in memory. The limits are a few p
 used; docs/budget.md has them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

@@ -1,7 +1,5 @@
 """One member and one broker for the tests of this folder."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

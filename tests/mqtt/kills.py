@@ -3,8 +3,6 @@
 `python -m tests.mqtt.kills --changes 100000` does it at length, and prints what was lost.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -1,7 +1,5 @@
 """Somebody who hears messages, through all that happens to the broker."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 import time

@@ -1,7 +1,5 @@
 """A broker and `racos mqtt` as processes that can be killed."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket

@@ -3,8 +3,6 @@
 It speaks MQTT 3.1.1 only, and keeps nothing when it ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Iterator

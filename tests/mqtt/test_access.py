@@ -1,7 +1,5 @@
 """Certificates, users and passwords on both sides, and what is said when they are wrong."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """`racos mqtt` between a member and a broker, both real."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

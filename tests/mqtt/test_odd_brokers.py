@@ -1,7 +1,5 @@
 """Brokers that are old, strict, silent or gone, and keys and messages that do not fit."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """What `racos mqtt` refuses before it connects: one line each, without passwords."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

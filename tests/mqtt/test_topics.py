@@ -1,7 +1,5 @@
 """Every key has a topic, and every topic its key."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 import pytest

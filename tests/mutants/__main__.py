@@ -1,7 +1,5 @@
 """`python -m tests.mutants`: hold every seeded bug against the suites; fails if one survives."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

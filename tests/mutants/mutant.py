@@ -1,7 +1,5 @@
 """A seeded bug: a patch with a head that says what it breaks, and where the rule is written."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

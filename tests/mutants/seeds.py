@@ -1,7 +1,5 @@
 """Simulated seeds up to the first that fails: `python -m tests.mutants.seeds COUNT [FIRST]`."""
 
-from __future__ import annotations
-
 import sys
 
 from racos.sim.campaign import Failure, run_seed

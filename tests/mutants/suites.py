@@ -1,7 +1,5 @@
 """The suites that mutants are held against, the quickest first."""
 
-from __future__ import annotations
-
 import re
 
 from tests.mutants.mutant import ROOT

@@ -3,8 +3,6 @@
 All of them: `python -m tests.mutants`.
 """
 
-from __future__ import annotations
-
 import re
 from difflib import unified_diff
 from pathlib import Path

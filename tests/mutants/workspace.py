@@ -1,7 +1,5 @@
 """A copy of the tree that is broken and mended again, one mutant at a time."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Seeded random calls, mostly valid for etcd, over a keyspace where everything collides."""
 
-from __future__ import annotations
-
 import random
 
 from racos.mvcc.command import (

@@ -1,7 +1,5 @@
 """Coded values with known bytes, and the way back from what the store says to plain bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from racos.mvcc.command import (

@@ -4,8 +4,6 @@ It keeps values as plain bytes only, never forgets anything (compaction is only 
 may be asked), and shares no code with the store beyond the vocabulary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

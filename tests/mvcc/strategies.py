@@ -1,7 +1,5 @@
 """Random commands over a keyspace so small that everything collides with everything."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from racos.mvcc.command import (

@@ -1,7 +1,5 @@
 """Users and roles in the state machine: how they change, and that they are kept."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.auth import errors

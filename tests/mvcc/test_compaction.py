@@ -1,7 +1,5 @@
 """Compaction and history: what goes, what stays, and what may still be asked."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

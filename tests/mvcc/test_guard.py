@@ -1,7 +1,5 @@
 """Who may do what: every command and read, by the permissions of the caller's roles."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from contextlib import suppress

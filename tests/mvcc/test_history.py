@@ -1,7 +1,5 @@
 """A history that does not fit its versions is named, and never served in part."""
 
-from __future__ import annotations
-
 import random
 import time
 

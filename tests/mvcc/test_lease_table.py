@@ -1,7 +1,5 @@
 """Leases in the state machine: attached keys, revocation, renewals, expiry by renewal number."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import (

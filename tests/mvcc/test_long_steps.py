@@ -2,8 +2,6 @@
 moment; so they do for who reads the events of a large revision. Work is counted, in lines of Python
 or searches, so a busy machine says the same as a quiet one."""
 
-from __future__ import annotations
-
 import sys
 import tracemalloc
 

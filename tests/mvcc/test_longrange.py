@@ -1,7 +1,5 @@
 """A range answered in steps is the one answered at once, whatever is written in between."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A transaction whose guards and reads are done in steps gives what it gives at once."""
 
-from __future__ import annotations
-
 import random
 from itertools import islice
 

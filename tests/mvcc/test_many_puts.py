@@ -1,7 +1,5 @@
 """Commands that are applied many at a time leave the same bytes as one after the other."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable

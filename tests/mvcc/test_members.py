@@ -1,7 +1,5 @@
 """The members as replicated state: who is at which position, and what is refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch, MemberResult, Put

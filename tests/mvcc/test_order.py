@@ -1,7 +1,5 @@
 """The live keys in order, however they came, and whoever asks in between."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

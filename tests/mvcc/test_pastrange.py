@@ -1,8 +1,6 @@
 """A list at an old revision is what the keys were then, on whichever way it is found; and it costs
 no more for their versions, or for the pages before it."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 

@@ -1,7 +1,5 @@
 """Revisions, versions and what single writes answer."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import (

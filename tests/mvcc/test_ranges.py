@@ -1,7 +1,5 @@
 """Range: bounds, count, limit, filters and order."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import Compact, DeleteRange, Put, Range, RangeResult, SortOrder, SortTarget

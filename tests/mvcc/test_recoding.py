@@ -1,7 +1,5 @@
 """Large values under another name: nothing that can be read changes."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 from collections import Counter

@@ -1,7 +1,5 @@
 """Who has a vote in the next generation, and how members come to that and leave."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.members.commands import (

@@ -1,7 +1,5 @@
 """The deletion of many keys: worked out in steps that nobody sees, then as if done at once."""
 
-from __future__ import annotations
-
 import random
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Events that come from the shelf are those that were in memory, for few searches."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Undoing recent changes must give exactly what a scan gives."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """What every shelf promises: order, steps, prefixes after a crash."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

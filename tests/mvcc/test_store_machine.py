@@ -1,7 +1,5 @@
 """The store against the simple model, command by command, with everything a client could see."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

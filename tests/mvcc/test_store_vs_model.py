@@ -3,8 +3,6 @@
 Commits, restarts, small caches, and compactions that dribble on must not change any answer.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from pathlib import Path

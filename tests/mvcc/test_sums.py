@@ -1,7 +1,5 @@
 """Sums over the state: equal on equal replicas, and what is on the shelf adds up to them."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 

@@ -1,7 +1,5 @@
 """Which revision was current when: never wrong, however few moments are left."""
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_right
 

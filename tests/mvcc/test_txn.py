@@ -1,7 +1,5 @@
 """Transactions: guards first, checks second, writes last."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import (

@@ -1,7 +1,5 @@
 """What is counted is what is there; and alarms and counts survive a restart."""
 
-from __future__ import annotations
-
 import random
 
 from racos.mvcc.command import (

@@ -1,7 +1,5 @@
 """Views hold what they show; alarms refuse what they must, on every replica alike."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 

@@ -3,12 +3,9 @@
 The same drivers that production runs; only the four ports are replaced, by working ones.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
 
 from racos.core.engine import LANES
 from racos.core.messages import Buffer
@@ -32,11 +29,10 @@ from racos.storage.log import SEGMENT_BYTES, GroupCommit, Log
 from racos.storage.memdisk import MemDisk
 from racos.storage.vow import open_vow
 
-T = TypeVar("T")
 Frame = tuple[int, int, bytes, list[bytes]]  # sender, receiver, header, blobs
 
 
-class Outcome(Generic[T]):
+class Outcome[T]:
     """A reply that keeps what it was given."""
 
     def __init__(self) -> None:

@@ -1,7 +1,5 @@
 """Hypothesis strategies for commands of the state machine."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from racos.mvcc.auth.commands import (

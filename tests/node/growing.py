@@ -3,8 +3,6 @@
 Each has its own view of who the others are, as processes do; connections follow it.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 Fragment i of a value is derived from the slot, so any byte that is read back can be checked.
 """
 
-from __future__ import annotations
-
 import random
 
 from racos.core.messages import AppliedRecord, Payload, PayRecord, Record, ReserveRecord

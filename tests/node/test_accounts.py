@@ -1,7 +1,5 @@
 """Whole nodes whose users and roles change while users write, and while nodes are away."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Decided batches in order: who waits for a command gets what came of that command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Batches: what is encoded is what every replica decodes, large values beside it."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.message import DecodeError
 from hypothesis import assume, given, settings

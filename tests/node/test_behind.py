@@ -1,7 +1,5 @@
 """Whole nodes whose logs forget: those that were away take the state, or the rest of history."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """What a node tells one that is behind is what was decided, whenever it is asked."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

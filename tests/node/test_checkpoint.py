@@ -1,7 +1,5 @@
 """The index of a node: what a start takes from it, and what it never takes on trust."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Background work on a disk of which nothing is in memory: read off the node's thread."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Guards that order large values: every member fetches them, however many, and goes on."""
 
-from __future__ import annotations
-
 import operator
 import tracemalloc
 from itertools import product

@@ -1,7 +1,5 @@
 """`--config-file`: what a file sets, however it was saved, and how mistakes are told."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a node finds in its data directory when it starts, and what it does about it."""
 
-from __future__ import annotations
-
 import errno
 import random
 import shutil

@@ -1,8 +1,6 @@
 """Members far from each other, and more to do than can be done: what clients wait for, in virtual
 time."""
 
-from __future__ import annotations
-
 import random
 from itertools import pairwise
 from statistics import mean

@@ -1,7 +1,5 @@
 """The driver: writes, reads, crashes and large values over real logs on memory disks."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """f nodes killed at once under load, frames and syncs late at random: the others go on at once."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

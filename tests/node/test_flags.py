@@ -1,7 +1,5 @@
 """etcd's flag rules, and every refusal of a configuration."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Who syncs: the loop's own thread while that is quick, the other one for what is large or slow."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -2,8 +2,6 @@
 same lane: nobody is misled by it, and no read of it, or of those who still listen to it, is stale.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import NamedTuple

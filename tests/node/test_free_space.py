@@ -1,7 +1,5 @@
 """When a node takes its disk for full, and what it does with what it put by."""
 
-from __future__ import annotations
-
 import errno
 import os
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """`racos fsck` on the directory of one node: sound ones, and every kind of harm to a file in it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """What a member is by its index, and whether its directory may speak."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

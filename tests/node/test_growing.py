@@ -1,7 +1,5 @@
 """The number of voters changes: 1 to 3 to 5, and back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

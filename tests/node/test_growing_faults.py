@@ -4,8 +4,6 @@ At the end everyone has the same state, with every write that was acknowledged, 
 older than what had been acknowledged before it. RACOS_GROWING_SEEDS=100-200 runs those seeds.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Callable

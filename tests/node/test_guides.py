@@ -1,7 +1,5 @@
 """Which callers a member catches up from that it has not heard of."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Missing fragments come back, surplus ones go, and values survive f losses all the while."""
 
-from __future__ import annotations
-
 import copy
 import random
 from functools import partial

@@ -1,7 +1,5 @@
 """What counts as whole while a replica without memory makes its fragments again."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from racos.core.generations import Generations

@@ -1,7 +1,5 @@
 """What a node says of its size: clients may ask all the time, and the index has many files."""
 
-from __future__ import annotations
-
 import asyncio
 
 from cluster.spec import lay_out

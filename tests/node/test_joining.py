@@ -1,7 +1,5 @@
 """A member that begins in a cluster that is there, and one that has to leave, over real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

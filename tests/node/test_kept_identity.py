@@ -1,7 +1,5 @@
 """A member that has its data is who its directory says, whatever the --initial-... flags are."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lanes off and on, with whole nodes: what a dead member costs, and how its lane comes back."""
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """One node's lease clock and keep-alives, with a table at hand and every port open to the test."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -6,8 +6,6 @@ end. At last everything is healed, and every lease must go. Not checked: clocks 
 how late leases go while faults last.
 """
 
-from __future__ import annotations
-
 import random
 
 import pytest

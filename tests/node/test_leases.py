@@ -1,7 +1,5 @@
 """Leases of a whole cluster in virtual time: never early, soon after, whoever dies or sleeps."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.quorum import bits

@@ -1,7 +1,5 @@
 """The log: its flags, the look of its lines, text of users in them, and rotation of its files."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import logging

@@ -1,7 +1,5 @@
 """Those outside the agreement do not ask again for history while it is arriving."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.effects import Chunk

@@ -1,7 +1,5 @@
 """Commands that delete many keys: the node does everything else between their steps."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

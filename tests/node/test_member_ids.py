@@ -1,7 +1,5 @@
 """Ids and lanes that every node works out alike; etcd's own ids serve as the oracle."""
 
-from __future__ import annotations
-
 import dataclasses
 from itertools import permutations
 

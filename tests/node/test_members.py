@@ -1,7 +1,5 @@
 """Whole nodes of which one is replaced by another, at the same position."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """Whole nodes that lose their disks: silent until they have taken what the others have."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import (

@@ -3,8 +3,6 @@
 What the log has of the slot itself nobody needs any more.
 """
 
-from __future__ import annotations
-
 from racos.core.replica import Replica
 from racos.mvcc.command import Put, Range, Result
 from tests.node.cluster import Cluster, Outcome

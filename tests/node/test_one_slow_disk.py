@@ -1,7 +1,5 @@
 """One replica whose disk is slow does not make every write slow."""
 
-from __future__ import annotations
-
 import random
 
 from racos.core.pace import SAMPLES_MIN

@@ -1,7 +1,5 @@
 """What is sent at once, and what goes with the next frame."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import cast

@@ -1,7 +1,5 @@
 """Lanes under load propose together; one that is alone, or has little, waits for nobody."""
 
-from __future__ import annotations
-
 import random
 from math import inf
 

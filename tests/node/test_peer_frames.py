@@ -1,7 +1,5 @@
 """Frames between replicas: everything said arrives, and nonsense is refused by name."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.ballots import Ballot, Pull, Settled

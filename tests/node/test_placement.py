@@ -1,7 +1,5 @@
 """What a member says of where a value's fragments are, while one is away and when it is back."""
 
-from __future__ import annotations
-
 from racos.mvcc.command import CodedValue, Put, Range
 from racos.node.fragments.placement import placement
 from tests.node.cluster import Cluster

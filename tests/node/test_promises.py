@@ -1,7 +1,5 @@
 """No promise leaves a node before its log has it: what a crash could deny is never said."""
 
-from __future__ import annotations
-
 from racos.core.messages import Decide, Hold, Message, State, Vote
 from racos.mvcc.command import Put
 from racos.node.peers import wire

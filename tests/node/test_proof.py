@@ -1,7 +1,5 @@
 """A state is shown when a majority agrees with it; one that is wrong is found and replaced."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

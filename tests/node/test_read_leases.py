@@ -1,7 +1,5 @@
 """Reads without a question, on whole nodes: when there are any, and what they cost a write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

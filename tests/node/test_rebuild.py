@@ -1,7 +1,5 @@
 """Fragments made again are those that were agreed on, or nothing."""
 
-from __future__ import annotations
-
 from racos.erasure.codec import Codec
 from racos.errors import Corrupt
 from racos.mvcc.command import CodedValue, Put

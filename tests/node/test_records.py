@@ -1,7 +1,5 @@
 """Log records of the core: what is written is what a restart reads."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import (

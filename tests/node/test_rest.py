@@ -1,7 +1,5 @@
 """A node that nobody uses sleeps until something is due, and is awake at once when it is needed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """Bytes that go bad in the log of a running replica: named, never served, made good by others."""
 
-from __future__ import annotations
-
 import errno
 import os
 from functools import partial

@@ -1,7 +1,5 @@
 """The scrubber: what goes bad at rest is found, named, and made good before anybody reads it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """What is said most is written short, to those who can read it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,8 +1,6 @@
 """A member that has stopped, or lost power, keeps its connections for a while. Those who are behind
 do not go on asking it because it was the furthest ahead."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.command import Put

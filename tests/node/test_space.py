@@ -1,7 +1,5 @@
 """Space comes back, and nothing that is needed goes with it: one replica's log and index."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """The moments between the decision to change the number of voters and the new generation."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.config import Config

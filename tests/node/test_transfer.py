@@ -1,10 +1,7 @@
 """State transfer between two replicas: their logs, indexes and keepers, without a cluster."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
-from typing import TypeVar
 
 import pytest
 
@@ -81,10 +78,7 @@ class Pair:
         self.behind.crash()
 
 
-Passed = TypeVar("Passed", StateRequest, StateChunk)
-
-
-def passed(message: Passed) -> Passed:
+def passed[Passed: (StateRequest, StateChunk)](message: Passed) -> Passed:
     """The message after its way through a frame."""
     header, blobs = wire.encode([message])
     (found,) = wire.decode(header, blobs, TOTAL)

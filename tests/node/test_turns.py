@@ -1,7 +1,5 @@
 """When turns are taken: once for all that came, and neither in vain nor without an end."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """How a value is fetched when those who hold its fragments come and go."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,8 +1,6 @@
 """Values that were written while a member was away: the others hold several fragments of each, and
 send only as many as it takes."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -4,8 +4,6 @@ The table is etcd's documented v3 schema (3.6, with 3.7's RangeStream); `*` mark
 capital names are messages or enums.
 """
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message

@@ -1,7 +1,5 @@
 """The stubs that are checked in are what the .proto files say."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

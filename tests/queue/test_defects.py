@@ -2,8 +2,6 @@
 schedule of its play (tests/scenarios/queue_*.txt) ends in what the correction prevents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

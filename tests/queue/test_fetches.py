@@ -1,7 +1,5 @@
 """Asking for batches that others name."""
 
-from __future__ import annotations
-
 from racos.core.ballots import Pull
 from racos.core.outbox import ALL, Outbox
 from racos.queue.fetches import FETCHES_MAX, Fetches

@@ -1,7 +1,5 @@
 """The queue: order, what is over, stamps."""
 
-from __future__ import annotations
-
 from racos.core.ballots import NONE
 from racos.core.messages import Payload
 from racos.queue.pool import (

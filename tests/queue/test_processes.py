@@ -1,7 +1,5 @@
 """`racos serve --engine queue`: real processes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Production drivers on the queue engine: order, catching up, healing, restarts."""
 
-from __future__ import annotations
-
 from racos.core.engine import QUEUE
 from racos.mvcc.command import Put, PutResult
 from racos.node.log.history import CHUNK_BATCHES_MAX

@@ -1,7 +1,5 @@
 """A restart stands where the log says it stood."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.ballots import NONE, Ballot

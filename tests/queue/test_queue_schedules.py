@@ -4,8 +4,6 @@ engine: order, promises, names, reads and coverage never break, and everything s
 RACOS_SEEDS=300 runs more of them.
 """
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Verdicts of one slot."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.ballots import NONE, PROPOSAL, Ballot

@@ -1,7 +1,5 @@
 """The simulator with the queue engine: seeds that must hold, and bugs that its checkers find."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The world of `tests.core.world` with replicas of the queue engine in it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from racos.core.ballots import PROPOSAL, Ballot

@@ -6,8 +6,6 @@ names its write, hence the events of a watch tell whether all that was acknowled
 revision that was told.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -4,17 +4,12 @@ docs/robustness.md says what the whole takes, and holds its record. RACOS_SEED d
 and other damage.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TypeVar
-
-T = TypeVar("T")
 
 SEED = int(os.environ.get("RACOS_SEED", "1"))
 _ALL = os.environ.get("RACOS_CAMPAIGN", "0") != "0"
 
 
-def amount(usual: T, campaign: T) -> T:
+def amount[T](usual: T, campaign: T) -> T:
     """The amount for this run."""
     return campaign if _ALL else usual

@@ -15,8 +15,6 @@ Not verified: at which revision a delete of unknown outcome took effect, if it d
 more than one key; when leases end (tests/robustness/leases.py does).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,15 +4,13 @@ An outcome is definite only where the call surely had no effect: etcd's refusals
 that never stood. Everything else may have taken effect, or may yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from functools import partial
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import grpc
 import grpc.aio
@@ -20,8 +18,6 @@ import grpc.aio
 from bench.users import Tokens
 from etcdshim.pb import kv_pb2, rpc_pb2, rpc_pb2_grpc
 from tests.robustness.history import Event, Found, Kind, Operation, Outcome, tag_of
-
-T = TypeVar("T")
 
 CALL_SECONDS = 2.0
 NO_TOKENS = Tokens("", "")
@@ -209,17 +205,17 @@ class Client:
                 if events and events[-1].revision >= revision:
                     return
 
-    def watch(self, start: int, timeout: float) -> AsyncGenerator[list[Event], None]:
+    def watch(self, start: int, timeout: float) -> AsyncGenerator[list[Event]]:
         """All events from a revision on, by responses; ends only by an error."""
         return self._follow(start, timeout, events_of)
 
-    def watch_raw(self, start: int, timeout: float) -> AsyncGenerator[list[kv_pb2.Event], None]:
+    def watch_raw(self, start: int, timeout: float) -> AsyncGenerator[list[kv_pb2.Event]]:
         """As `watch`, in the API's own messages."""
         return self._follow(start, timeout, lambda response: list(response.events))
 
-    async def _follow(
+    async def _follow[T](
         self, start: int, timeout: float, decode: Callable[[Any], list[T]]
-    ) -> AsyncGenerator[list[T], None]:
+    ) -> AsyncGenerator[list[T]]:
         create = rpc_pb2.WatchCreateRequest(key=b"\0", range_end=b"\0", start_revision=start)
         over = asyncio.Event()
         request = rpc_pb2.WatchRequest(create_request=create)

@@ -5,8 +5,6 @@ equal ones once, and were put in no order. Each member is asked in turn; values 
 but for those of a backup.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Iterable, Iterator
@@ -133,7 +131,7 @@ def main() -> None:
         for name, read in READS.items():
             turns = zip(*[store.members for store in stores], strict=True)
             try:
-                seconds = [list(map(read, stores, members)) for members in turns]
+                seconds = [list(map(read, stores, members, strict=True)) for members in turns]
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.UNIMPLEMENTED:
                     raise

@@ -1,7 +1,5 @@
 """Watchers of all that happens, one per member, which take up again what a fault cut off."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence

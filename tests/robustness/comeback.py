@@ -4,8 +4,6 @@ While puts go on at a steady rate, many streams come to one member and ask for w
 missed. Prints the seconds until that member counts no slow watcher.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import time

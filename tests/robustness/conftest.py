@@ -1,7 +1,5 @@
 """Clusters of real processes for these tests; a failure shows what their nodes logged."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 

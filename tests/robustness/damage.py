@@ -1,7 +1,5 @@
 """Damage to a stopped node's log, aimed and at random: what a disk, or a person, may do to it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -8,8 +8,6 @@ Not modelled: the kernel's own crash, so nothing is really synced; sectors torn 
 that do not go through the disk port (identity, lock, an embedded store).
 """
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

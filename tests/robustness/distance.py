@@ -7,8 +7,6 @@ one member, and how long another client's write takes when that member is killed
 other, takes to serve again while so many press on.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import statistics

@@ -1,7 +1,5 @@
 """What is done to nodes, without holding up the clients that share this process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

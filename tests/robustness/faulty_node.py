@@ -1,7 +1,5 @@
 """`python -m tests.robustness.faulty_node FAULT FLAGS..`: a node whose disk fails (see `disks`)."""
 
-from __future__ import annotations
-
 import os
 import sys
 

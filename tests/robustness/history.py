@@ -4,8 +4,6 @@ Values are named by a tag that no other write uses; the bytes follow from the ta
 holds tags only and a value that was not read back bit by bit shows as one that nobody wrote.
 """
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass
 from enum import Enum

@@ -1,7 +1,5 @@
 """Clients that hold leases with keys, and whether each lease ended when it should."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

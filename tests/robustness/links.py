@@ -4,8 +4,6 @@ Members are told the proxies' ports as those of their peers. What comes is passe
 order, whatever its size; a new connection takes a round trip more, as it would on such a network.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import struct

@@ -4,8 +4,6 @@ Each worker calls one member, one call after the other, never more often than it
 asks the same of a busy machine as of an idle one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -1,8 +1,6 @@
 """A cable that takes time, or loses frames, for kernels that cannot do so themselves: frames are
 read from one device, and later written to another. Unlike behind a proxy, TCP sees that."""
 
-from __future__ import annotations
-
 import errno
 import random
 import select

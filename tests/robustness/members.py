@@ -1,7 +1,5 @@
 """What the members of a cluster say of themselves: logs, alarms, hashes."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """What befalls the members of a cluster on small disks, drawn at random."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

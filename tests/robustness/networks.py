@@ -5,8 +5,6 @@ A cut is silent, as on a switch that fails: nothing comes, and nobody is told. C
 members' Unix sockets, which every namespace sees.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import shutil
@@ -15,15 +13,12 @@ import subprocess
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 import pytest
 
 from cluster.spec import NodeSpec
 from cluster.supervisor import LocalCluster, Supervisor
 from tests.robustness.long_wire import LongWire, plug
-
-T = TypeVar("T")
 
 _HOLD = "ip link set lo up && echo ready && exec sleep infinity"
 
@@ -48,7 +43,7 @@ class Namespace:
     def ip(self, words: str) -> None:
         subprocess.run([*self.prefix, "ip", *words.split()], check=True, timeout=10)
 
-    def within(self, call: Callable[[], T]) -> T:
+    def within[T](self, call: Callable[[], T]) -> T:
         """Sockets that it makes are of this machine, wherever they are used afterwards."""
 
         def entered() -> T:

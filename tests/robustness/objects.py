@@ -1,8 +1,6 @@
 """A load like that of Kubernetes' storage layer: objects created, updated and deleted under
 compare-and-swap, counters, lists in pages."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Sequence

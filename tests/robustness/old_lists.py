@@ -5,8 +5,6 @@ A list goes through all of its pages, and asks the members in turn, as clients i
 another revision, so none finds what one before has left. The answers of both must be equal.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ Calls of one kind come at a steady rate, whatever becomes of those before, and g
 while. Prints the answers per second of the last third, and the most memory that the member had.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import re

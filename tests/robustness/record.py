@@ -1,7 +1,5 @@
 """A history of hours: checked piece by piece, of which only what they came to stays."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

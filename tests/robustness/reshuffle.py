@@ -4,8 +4,6 @@ The simulator does the same to drivers. It breaks all connections when peers get
 which processes do not; nor does it have their directories, flags and answers.
 """
 
-from __future__ import annotations
-
 import random
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Nodes whose disk fills up: a small tmpfs in a mount namespace of their own."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

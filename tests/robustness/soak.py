@@ -5,8 +5,6 @@ paused, and comes back so late that it has to take the state of another. After e
 calls rest for a moment, and everything that was answered and shown is checked.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

@@ -1,8 +1,6 @@
 """A disk that breaks under load: that node ends in one line, the others go on, nothing is lost, and
 with a good disk it is back. (A disk that is full: `test_full_disk`.)"""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Real nodes that overwrite more than their logs may keep, and one that comes back too late."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -1,8 +1,6 @@
 """What clients notice of compaction, scrubbing and rewriting: two clusters, one of which does all
 of it at once, measured in turns; the other one sleeps meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import statistics

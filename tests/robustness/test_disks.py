@@ -1,7 +1,5 @@
 """The failing disks themselves: what is synced stays, what is not may go, nothing else happens."""
 
-from __future__ import annotations
-
 import errno
 import random
 from pathlib import Path

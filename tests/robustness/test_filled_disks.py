@@ -1,8 +1,6 @@
 """Another program fills the members' disks at random, while they are killed, paused and added, and
 the disk of one rots or is wiped. Once there is room, all are whole again and nothing is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterable, Iterator

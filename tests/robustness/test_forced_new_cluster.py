@@ -1,7 +1,5 @@
 """`--force-new-cluster`: the member that is left goes on alone with all its data, and grows."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace

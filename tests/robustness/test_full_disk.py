@@ -1,7 +1,5 @@
 """Disks that are full, under load: etcd's NOSPACE, nothing lost, and on again without a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

@@ -1,7 +1,5 @@
 """A cluster grows and shrinks, and writes go on all the time."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -1,7 +1,5 @@
 """The checker accepts a correct history and finds each way of spoiling it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import replace

@@ -2,8 +2,6 @@
 fill up, members are killed, and the log of one rots. Once there is room the change comes to its
 end, and f of the new number can be done without."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,7 +1,5 @@
 """kill -9 under load: nothing acknowledged is lost, the others go on, who comes back is right."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

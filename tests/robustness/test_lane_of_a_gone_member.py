@@ -1,7 +1,5 @@
 """The lane of a member that is gone for long is switched off, and on again when it is back."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

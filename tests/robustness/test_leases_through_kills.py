@@ -1,7 +1,5 @@
 """A thousand leases through kill -9 and SIGSTOP: none ends early, all that are left alone go."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -1,7 +1,5 @@
 """A linearizable read misses nothing that was acknowledged, anywhere, before it began."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.supervisor import LocalCluster

@@ -1,7 +1,5 @@
 """A node stands still for ten seconds: longer than connections live without an answer."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

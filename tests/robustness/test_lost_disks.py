@@ -2,8 +2,6 @@
 started again rebuilds itself from the others, which go on; then those others may go.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

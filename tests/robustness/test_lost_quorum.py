@@ -1,7 +1,5 @@
 """Members destroyed for good while clients write: what `racos salvage` makes of the others."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import threading

@@ -1,7 +1,5 @@
 """A value of which too many fragments have gone bad costs that value, and nothing else."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -1,7 +1,5 @@
 """Members that are far from each other, or one of them: real processes, with a way between them."""
 
-from __future__ import annotations
-
 import asyncio
 import platform
 import random

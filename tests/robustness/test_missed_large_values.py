@@ -1,7 +1,5 @@
 """A node that missed writes of large values gets its fragments back while the cluster runs."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,8 +1,6 @@
 """A member is away while others are added, and none of those whom it knows is there when it is
 back."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Members with little bandwidth between them use it for their work, not to say things again."""
 
-from __future__ import annotations
-
 import random
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

@@ -4,8 +4,6 @@ The nodes' logs are on disks that lose what was not synced (`tests.robustness.di
 a power cut.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

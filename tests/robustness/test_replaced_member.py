@@ -1,8 +1,6 @@
 """A dead member is replaced under load by one with another name, directory and address; then
 another one dies."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import time

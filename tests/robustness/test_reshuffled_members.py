@@ -1,8 +1,6 @@
 """Members are added, promoted, removed, stopped and wiped at random; writes go on, and none is
 lost."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.supervisor import LocalCluster

@@ -1,7 +1,5 @@
 """Orderly restarts and pauses under load: clients of the other nodes hardly notice."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

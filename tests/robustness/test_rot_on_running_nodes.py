@@ -1,8 +1,6 @@
 """Bytes that go bad on the disks of running nodes, on as many as may be lost: nobody is ever given
 one of them, neither a client nor a node that was away, and the fragments come back."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

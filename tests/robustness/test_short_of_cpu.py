@@ -1,7 +1,5 @@
 """One member stands still for most of each tenth of a second, as under a CPU limit."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Disks whose reads take long, while everything at rest is read: clients do not wait for that."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

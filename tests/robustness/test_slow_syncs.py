@@ -1,7 +1,5 @@
 """One member's disk becomes slow, and then hangs, while the member goes on answering."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 

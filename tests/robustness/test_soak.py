@@ -1,7 +1,5 @@
 """A short campaign of `make soak`, and that what it checks with finds each kind of defect."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

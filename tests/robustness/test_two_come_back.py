@@ -1,7 +1,5 @@
 """Two of five nodes are killed, the others write on, the two come back and are whole soon after."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """A network between the members is cut while clients write and read: with two, nobody notices."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Values of every size through every node, and what they cost on disk."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Watchers on every node through kills: ordered, unique, complete, the same everywhere."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.supervisor import LocalCluster

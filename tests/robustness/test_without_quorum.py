@@ -1,7 +1,5 @@
 """Without a quorum nothing is promised, what is local is still answered, and it passes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

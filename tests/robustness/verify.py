@@ -1,7 +1,5 @@
 """What every run ends with: all members agree, and what they agree on explains every call."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ For each such request, prints the longest time that a serializable get to the sa
 meanwhile. The request is made by another process: its answer would hold up the one that measures.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Racos and that etcd run side by side with the same history: 50,000 keys, each pu
 of their members is asked in turn for a hash, a backup, and all events; these must be equal.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

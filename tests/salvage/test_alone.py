@@ -1,7 +1,5 @@
 """`--force-new-cluster` interrupted at every step: the next start goes on, and nothing is lost."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Damaged and unfit directories: what is lost is named, and another member's copy is used."""
 
-from __future__ import annotations
-
 import errno
 import json
 import re

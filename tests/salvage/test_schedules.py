@@ -4,8 +4,6 @@ Frames and syncs are late, nodes crash, pause and are cut off, so slots are deci
 there is. No index is there: the state comes from the logs alone.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which undecided batches count as written: the rules of racos/salvage/votes.py, one by one."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.messages import UNSURE, VoteRecord

@@ -4,8 +4,6 @@ Drawn from the trace as the play's text has it. What happens within `settle` is 
 only its outcomes are. SKIPs and ASKs are left out: nearly every play has many.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from html import escape

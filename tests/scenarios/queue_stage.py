@@ -4,8 +4,6 @@
 PROPOSAL, STATE and VOTE are all Ballots.
 """
 
-from __future__ import annotations
-
 from racos.core.ballots import NONE, PROPOSAL, Ballot, Pull, Settled, is_state, phase_of
 from racos.core.effects import Chunk
 from racos.core.messages import UNSURE, Ask, Message, Pay, PayRecord, Record, ReserveRecord

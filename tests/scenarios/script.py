@@ -25,8 +25,6 @@ Commands (R is a replica, numbered as its lane; A and B may be `*`):
     count                            from here on decisions tell their cost
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

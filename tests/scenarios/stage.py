@@ -5,8 +5,6 @@ they would only be noise. A message's cost is the longest chain of messages and 
 it, since the command `count`.
 """
 
-from __future__ import annotations
-
 from racos.core.config import Change, Config
 from racos.core.effects import Chunk, Effects
 from racos.core.messages import Beat, Message, Probe, ProbeReply, Record

@@ -1,7 +1,5 @@
 """The plays that docs/differences.md names show what they say: without the rule, they end badly."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

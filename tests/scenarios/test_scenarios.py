@@ -5,8 +5,6 @@ difference line by line and commit only what you understand: the text is the spe
 code is on trial.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """How messages, records and slots are written in a play: one readable line each."""
 
-from __future__ import annotations
-
 from racos.core.effects import Chunk
 from racos.core.messages import (
     UNSURE,

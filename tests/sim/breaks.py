@@ -1,7 +1,5 @@
 """Rules broken on purpose, and the invariant that then fails, for explorations of one slot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from racos.core import agreement

@@ -1,7 +1,5 @@
 """Many seeds in several processes, as `racos sim --jobs` runs them."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

@@ -1,7 +1,5 @@
 """Every checker must fail on a history that is wrong in the way it watches for."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.coin import coin

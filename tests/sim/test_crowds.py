@@ -1,7 +1,5 @@
 """Worlds in which more writes wait than batches take, and clients give them up."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

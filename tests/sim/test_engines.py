@@ -1,7 +1,5 @@
 """Lanes against the queue, as docs/queue-engine.md tells it."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.core.engine import LANES, QUEUE

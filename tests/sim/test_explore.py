@@ -1,7 +1,5 @@
 """One slot explored: what holds in every state, and that rules broken on purpose are found."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import permutations, product
 

@@ -1,7 +1,5 @@
 """One slot explored layer by layer: all phases, any crashes, and the same as event by event."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import permutations
 

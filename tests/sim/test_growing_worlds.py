@@ -1,7 +1,5 @@
 """Worlds in which members come and go."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from types import SimpleNamespace

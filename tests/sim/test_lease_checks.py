@@ -1,7 +1,5 @@
 """The checker of leases must fail on each history that breaks a promise, and on no other."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

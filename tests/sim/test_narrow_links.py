@@ -1,7 +1,5 @@
 """Clusters whose links carry less than their clients want: what they carry is work, once."""
 
-from __future__ import annotations
-
 import random
 from concurrent.futures import Future
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The simulated world's parts: time, clocks, disks, network, options."""
 
-from __future__ import annotations
-
 import random
 import signal
 from dataclasses import replace

@@ -2,8 +2,6 @@
 drawn.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from racos.sim.campaign import run_one

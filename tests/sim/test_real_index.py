@@ -1,7 +1,5 @@
 """The real index under a simulated node: as the shelf in memory, also in what a crash leaves."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from pathlib import Path

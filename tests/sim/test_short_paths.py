@@ -1,8 +1,6 @@
 """Worlds whose commands are swaps, or signed, or both: replicas apply these many at a time, the
 model one by one. Mistakes in that must be found."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.mvcc.auth.commands import PermissionKind, RoleAdd, RoleGrant

@@ -1,7 +1,5 @@
 """Whole worlds: seeds that must hold, equal runs of equal seeds, and bugs that must be found."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

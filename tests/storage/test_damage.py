@@ -1,7 +1,5 @@
 """Bit rot and lost pieces: promised records are never dropped silently, torn tails never block."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes past the page cache: the same bytes in the same places, whatever their borders."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

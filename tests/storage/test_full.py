@@ -1,7 +1,5 @@
 """A full disk: what is put by, and every write of the log that may find no space."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """A data directory belongs to one member of one cluster, and to one process at a time."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The index on disk: it does what the shelf in memory does, and damage is named."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

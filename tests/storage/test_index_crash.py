@@ -1,7 +1,5 @@
 """kill -9 while the index is written and flushed: what is left is the state after some step."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

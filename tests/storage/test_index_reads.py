@@ -4,8 +4,6 @@ It keeps a mark for each deleted entry until it merges its files, and an iterato
 up to the next entry. No read may pay for many of them again and again.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The log on the memory disk: order, places, group commit, rotation, crashes, errors."""
 
-from __future__ import annotations
-
 import errno
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The log on a real directory: a thread runs the batches, large vectors, short writes, errors."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

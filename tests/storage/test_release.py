@@ -1,7 +1,5 @@
 """Large files lose their name at once and their space in slices."""
 
-from __future__ import annotations
-
 import os
 import resource
 import threading

@@ -1,7 +1,5 @@
 """Segments that are removed: where a replay may begin, what stays readable, what counts as lost."""
 
-from __future__ import annotations
-
 import errno
 import random
 

@@ -1,7 +1,5 @@
 """Another index takes the place of the present one, whenever the power goes."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

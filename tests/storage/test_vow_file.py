@@ -1,7 +1,5 @@
 """The file of the vow: made before anything else, replaced whole, never trusted when damaged."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Certificates for tests, good and bad."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """What a handler learns of a client's certificate."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

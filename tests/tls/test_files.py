@@ -1,7 +1,5 @@
 """PEM files as people save them, and what is said about those that cannot be used."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Callable

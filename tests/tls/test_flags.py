@@ -1,7 +1,5 @@
 """etcd's TLS flags: what they ask for, and combinations that cannot be."""
 
-from __future__ import annotations
-
 import pytest
 
 from racos.node.certificates import open_credentials

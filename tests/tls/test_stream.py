@@ -1,7 +1,5 @@
 """Connections under TLS: what is carried, who is let in, and what is told about others."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
@@ -171,7 +169,7 @@ async def test_a_changed_record_ends_the_connection_and_reaches_nobody(pki: Pki)
         context = pki.client(*pki.issue("alice", ()))
         _, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context)
         os.write(writer.get_extra_info("socket").fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
-        assert "bad record mac" in await server.reason()
+        assert "a record that is damaged" in await server.reason()
         assert server.names == []
         writer.transport.abort()
 

@@ -3,8 +3,6 @@
 Exit code 1 if a transition is taken nowhere.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import Counter

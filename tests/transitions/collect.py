@@ -1,7 +1,5 @@
 """Which transitions of a slot each suite takes: counted by the code itself, summed here."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """docs/transitions.md, from the code's own list of transitions."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

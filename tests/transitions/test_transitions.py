@@ -1,7 +1,5 @@
 """Every transition of a slot is taken by some test, and the document about them is current."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The framing: each case whole, byte by byte and with trailing data; flipped bytes rejected."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The mesh over real loopback sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """The mesh under TLS: members among themselves, and others who get nowhere."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,8 +1,6 @@
 """Members that are reached by two networks: IPv4 and IPv6 of the loopback, the second through a
 relay that a test can silence or break."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

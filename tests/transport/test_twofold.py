@@ -1,8 +1,6 @@
 """Frames over two connections that break in any order: each arrives once, as long as never both
 are broken."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -3,10 +3,8 @@
 Hashes are made by who proposes: making one takes long, and no two are the same.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 ROOT: Final = "root"  # the user that must be there, and the role that may do everything
 
@@ -108,7 +106,7 @@ class RoleRevoke(NamedTuple):
     range_end: bytes = b""
 
 
-AccountChange: TypeAlias = (
+AccountChange = (
     UserAdd
     | UserDelete
     | UserPassword
@@ -119,7 +117,7 @@ AccountChange: TypeAlias = (
     | RoleGrant
     | RoleRevoke
 )
-AuthCommand: TypeAlias = AuthSwitch | TokenKey | AccountChange
+AuthCommand = AuthSwitch | TokenKey | AccountChange
 
 
 class Accounts(NamedTuple):

@@ -8,8 +8,6 @@
 There is nothing of it until the first change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """What users and roles can make the state machine refuse, by etcd's names."""
 
-from __future__ import annotations
-
 from racos.mvcc.errors import StoreError
 
 

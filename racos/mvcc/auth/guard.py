@@ -4,8 +4,6 @@ Reads are checked before they are answered, commands when they are applied: ther
 commands says which users and roles count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from racos.mvcc.auth.commands import NOBODY, ROOT, Caller, TokenKey

@@ -1,7 +1,5 @@
 """What the roles of a user allow it together."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from racos.mvcc.auth.commands import ROOT, Permission, PermissionKind, User

@@ -1,7 +1,5 @@
 """A set of keys as ranges that do not touch each other: what permissions come to together."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 

@@ -1,10 +1,7 @@
 """The users and roles of one replica, and the changes that commands make to them."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping
-from typing import TypeVar
 
 from racos.mvcc.auth.commands import (
     ROOT,
@@ -58,8 +55,6 @@ from racos.mvcc.auth.rights import Rights
 from racos.mvcc.encoding import after
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.sums import Sums, entry_hash
-
-T = TypeVar("T")
 
 
 class AccountTable:
@@ -256,7 +251,7 @@ def _all(kind: bytes) -> tuple[bytes, bytes]:
     return kind, kind[:-1] + after(kind[-1:])
 
 
-def _known(table: Mapping[str, T], name: str, missing: type[Exception]) -> T:
+def _known[T](table: Mapping[str, T], name: str, missing: type[Exception]) -> T:
     found = table.get(name)
     if found is None:
         raise missing(name)

@@ -4,9 +4,7 @@ A position is a lane of the agreement (docs/protocol.md). Their number, and with
 stays as it was when the cluster began; a position without a member counts as one that is down.
 """
 
-from __future__ import annotations
-
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class Occupant(NamedTuple):
@@ -84,7 +82,7 @@ class MemberUpdate(NamedTuple):
     peer_urls: tuple[str, ...] = ()
 
 
-MemberCommand: TypeAlias = (
+MemberCommand = (
     MembersFound
     | MemberAdd
     | MemberRemove

@@ -1,7 +1,5 @@
 """Why a change of the members is refused."""
 
-from __future__ import annotations
-
 from racos.mvcc.errors import StoreError
 
 

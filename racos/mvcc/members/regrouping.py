@@ -7,8 +7,6 @@ that leave take their positions with them.
 But two members have two votes, as only then each has all that is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -3,8 +3,6 @@
 One entry on the shelf holds all of it, and there is none until the first command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from struct import Struct
 from typing import Final, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """How right this machine's clock is, as its kernel has it from whoever sets it (chrony, ntpd)."""
 
-from __future__ import annotations
-
 import ctypes
 import struct
 from typing import Final
@@ -19,7 +17,7 @@ def clock_error() -> float:
     timex = ctypes.create_string_buffer(_TIMEX_BYTES)  # all zero: it only asks
     try:
         answer = ctypes.CDLL(None, use_errno=True).adjtimex(timex)
-    except (AttributeError, OSError):  # no such call here
+    except AttributeError, OSError:  # no such call here
         return UNKNOWN
     _, _, _, error, _, status = _UP_TO_STATUS.unpack_from(timex)
     if answer < 0 or status & _UNSYNCHRONISED:

@@ -6,8 +6,6 @@ is silent until it has taken what it needs from the others (racos.node.integrity
 takes others: a cluster of which no member may fail, and the queue engine, refuse to start instead.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

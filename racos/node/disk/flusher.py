@@ -7,8 +7,6 @@ to the thread, which holds no GIL while the kernel works. So do those of a membe
 read from: reads can be served meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -6,8 +6,6 @@ is put by again. It is *cramped* when hardly anything is free: then nothing is w
 nobody waits for, such as copies and healed fragments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

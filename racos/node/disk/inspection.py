@@ -5,8 +5,6 @@ what has removed its files may have removed the others' too, and then the last c
 it has open.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from contextlib import suppress

@@ -1,13 +1,11 @@
 """Reading from disks without holding up the node's loop: threads wait for them instead."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Generator
 from functools import partial
 from queue import SimpleQueue
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from racos.storage.ahead import NotYet
 from racos.storage.scan import Scan
@@ -15,7 +13,6 @@ from racos.storage.segment import Place
 
 THREADS = 4  # what a disk can do at once, more or less
 
-_T = TypeVar("_T")
 _Job = tuple[Callable[[], None], Callable[[], None]]
 
 
@@ -81,7 +78,7 @@ class Fetching:
         scan.file.begin()
         self._reader.start(scan.file.fetch, partial(self._done, scan))
 
-    def read(self, scan: Scan, work: Callable[[], _T]) -> Generator[int, None, _T]:
+    def read[T](self, scan: Scan, work: Callable[[], T]) -> Generator[int, None, T]:
         """What `work` reads of the scan. Yields 0, and is to go on when this is not `busy`."""
         while True:
             try:

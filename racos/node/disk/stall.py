@@ -3,8 +3,6 @@ write would gather in its memory. So it hears and says nothing until the disk mo
 were cut off, and catches up afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ It is not synced: after a power cut the last seconds may be missing, which makes
 less exact, never wrong. For the same reason a damaged line is named, and left out.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

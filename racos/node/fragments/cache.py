@@ -1,7 +1,5 @@
 """The large values, and fragments of them, that a member keeps in memory."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -8,8 +8,6 @@ The healer fetches them, a slice of the index at a time, so that little is to be
 third member comes. Nothing is kept on disk: a start goes through the index again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ member wants all parts of nearly every one, and would ask for them. Then it says
 writes sends them at once, in the same frame.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 _LOOK_SECONDS: Final = 0.25

@@ -1,16 +1,11 @@
 """The values that gets want in one turn of the loop are asked for together."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from racos.mvcc.command import CodedValue
 from racos.node.fragments.order import Done, ManyReaders
-
-_T = TypeVar("_T")
 
 
 class Gets:
@@ -44,7 +39,7 @@ class Gets:
                 readers.take_one(value, failure)
 
 
-def resolve(future: asyncio.Future[_T], outcome: _T | Exception) -> None:
+def resolve[T](future: asyncio.Future[T], outcome: T | Exception) -> None:
     """Unless its call was cancelled."""
     if future.done():
         return

@@ -21,8 +21,6 @@ Two members keep more than their own: see `racos.node.fragments.copies`.
 Nothing is kept on disk for this: the log tells after a restart what is missing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Container
 from functools import partial

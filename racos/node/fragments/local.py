@@ -5,12 +5,9 @@ What is in memory comes at once; what is not is read by others, and a slow disk 
 who want it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
-from typing import TypeAlias
 
 from racos.buffers import Buffer
 from racos.core.quorum import bits
@@ -23,7 +20,7 @@ from racos.pb import batch_pb2 as pb
 from racos.storage.log import Place
 
 Found = dict[int, Buffer]  # by fragment index; not verified
-_Part: TypeAlias = Buffer | Place
+_Part = Buffer | Place
 
 
 class LocalFragments:

@@ -1,15 +1,13 @@
 """Coded values that are loaded together, and who is told of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from racos.errors import RequestTimedOut
 from racos.mvcc.command import CodedValue
 
 Done = Callable[[bytes | Exception], None]
-Loaded: TypeAlias = dict[CodedValue, bytes]  # verified
+type Loaded = dict[CodedValue, bytes]  # verified
 
 
 class ValueTimedOut(RequestTimedOut):

@@ -8,14 +8,12 @@ A parcel knows the usual course only. If anything is damaged, lacking or late, i
 singly (`racos.node.fragments.values`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import accumulate, pairwise
 from operator import attrgetter
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from racos.core.quorum import bits
 from racos.erasure.codec import BadFragment, Codec
@@ -38,7 +36,7 @@ PARCEL_BYTES: Final = 256 << 10  # of its values, at most: they are put together
 _FIRST_NUMBER: Final = 1 << 62  # of a request; those for single values count from 1
 _NAME: Final = attrgetter("round", "lane", "index")
 
-Claim: TypeAlias = tuple[Sequence[CodedValue], Order]  # the values of a parcel that are for it
+type Claim = tuple[Sequence[CodedValue], Order]  # the values of a parcel that are for it
 
 
 class Owner(Protocol):

@@ -2,8 +2,6 @@
 and the beats of the others tell up to where they hold their own fragment of everything.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from racos.core.quorum import bits

@@ -1,9 +1,6 @@
 """Fragments of a batch made again from its values, for whoever should hold them and does not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 from racos.buffers import Buffer
 from racos.core.engine import Engine
@@ -16,7 +13,7 @@ from racos.mvcc.command import CodedValue
 from racos.node.fragments.values import Load, Loaded
 from racos.node.requests.batch_codec import coded_values
 
-Fragments: TypeAlias = dict[int, list[Buffer]]  # index -> that fragment of each value of the batch
+type Fragments = dict[int, list[Buffer]]  # index -> that fragment of each value of the batch
 
 
 def rebuild(

@@ -8,8 +8,6 @@ after a change of the votes (`racos.node.growth.recoder`). Revisions and hashes 
 nothing to do. Nothing is kept on disk: a member that restarts has to be asked again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

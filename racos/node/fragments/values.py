@@ -4,8 +4,6 @@ Every value is checked against its digest before it is handed out, and if that f
 that it was made of: the damaged ones are dropped and named, and others take their place.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial

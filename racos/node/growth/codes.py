@@ -1,7 +1,5 @@
 """How the values of each generation are coded."""
 
-from __future__ import annotations
-
 from racos.core.generations import Generations
 from racos.erasure.codec import Codec
 

@@ -1,7 +1,5 @@
 """What a voter does for members that wait for their votes: see `racos.node.growth.relay`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError

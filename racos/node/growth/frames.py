@@ -4,8 +4,6 @@ Members that do not know generations never get such a frame, as nobody begins a 
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 from typing import Final

@@ -5,8 +5,6 @@ They are told what was decided, state and fragments, and tell the same. Nothing 
 slot counts: they may mean another one, or have no say in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -10,8 +10,6 @@ member of the former one may still run. Its history must not be laid over this o
 know the number of this member's directory, which members note of each other and tell new ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Sequence

@@ -6,8 +6,6 @@
 The first is the same on all members, and part of a state on its way to another one.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final, NamedTuple
 

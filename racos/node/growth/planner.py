@@ -6,8 +6,6 @@ when the others have all that they need of it. The first member that answers pro
 a while the next one. None of this matters to safety.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import inf
 from operator import attrgetter

@@ -8,8 +8,6 @@ nothing refers to. The live members share the work; where two do the same, the s
 A defragmentation moves values in the same way (`racos.node.fragments.repacker`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
 from typing import TYPE_CHECKING, Final

@@ -8,8 +8,6 @@ certain never to be decided: the deputy has declined it, or the generation has e
 For reads the deputy makes a barrier of its own, and says how far it has come then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple

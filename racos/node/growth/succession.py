@@ -7,8 +7,6 @@ after a restart: so no restart can fall back into a generation that this replica
 What waits here goes on waiting there.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from racos.core.config import Config

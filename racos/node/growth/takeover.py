@@ -1,7 +1,5 @@
 """What a driver takes over from the one of the generation before, on the same log and index."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

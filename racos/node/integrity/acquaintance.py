@@ -5,8 +5,6 @@ decided. But each directory has a number drawn for it, and members note those of
 welcome says which ones its sender knows; both ends come to the same verdict, and so send nothing.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

@@ -13,8 +13,6 @@ A member without a vote is told nothing unless it asks, so it always asks. It pr
 itself, and is no part of the majority that says who is wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ what it counts against what there is. What is not checked: that a value is the o
 agreed on (the members compare themselves for that), and files this version does not know.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ snapshot, some entries per tick. The first one after a start is quick, because t
 else may have had the files; later ones take about a hundredth of a core.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -6,8 +6,6 @@ are applied and what this node should hold of them is durable, the directory say
 the node speaks. A crash before that leaves it silent, with what it has taken so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

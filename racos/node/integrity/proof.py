@@ -5,8 +5,6 @@ no watch is answered from it. A wrong state is replaced by that of a member that
 member that is far behind; then everything begins anew, with the question whether that one is right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from racos.core.quorum import bits

@@ -11,12 +11,10 @@ quarter of a megabyte between two looks at these, which takes some tenths of a m
 What is not in memory is read off the node's loop; only behind a damaged head the loop waits for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
@@ -39,7 +37,7 @@ SHARE = 0.1  # of the node's time, at most
 REPAIR_SECONDS = 3.0  # that a pass waits for a segment's descriptors; the next one tries again
 _RECORD_BYTES = 200  # what looking at a record costs at least, as bytes of the allowance
 
-_Places: TypeAlias = dict[int, entries.Places]  # of fragments, by index
+type _Places = dict[int, entries.Places]  # of fragments, by index
 
 
 class Scrubbing(NamedTuple):
@@ -172,7 +170,7 @@ class Scrubber:
             while self._log.has(number) and (cost := next(steps, None)) is not None:
                 yield cost
 
-    def _segment(self, number: int) -> Generator[int, None, None]:
+    def _segment(self, number: int) -> Generator[int]:
         with closing(self._log.scan(number, ahead_bytes=STEP_BYTES, may_wait=False)) as scan:
             damaged, end = self._damaged, self._log.durable_size(number)
             if scan.is_orphan:

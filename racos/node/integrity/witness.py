@@ -5,8 +5,6 @@ repeats to a member that connects what it has heard from that one last. That is 
 handshake: the copy learns of it before it says anything there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from struct import Struct

@@ -9,8 +9,6 @@ A batch that nothing refers to any more is served for a while, in memory, to who
 it before; see `Catalog.free`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import islice

@@ -6,8 +6,6 @@ on the log's newest record at that moment. So after any crash the log shows at l
 as the index has, and the replay goes on from there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from struct import Struct

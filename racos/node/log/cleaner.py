@@ -10,8 +10,6 @@ A start reads the header of each segment, and gives up the whole log if one is d
 whose header is known to be, or whose file is gone, is emptied, however much is in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ and cannot give its state to anybody. A slot has one batch everywhere, and whoev
 descriptor has checked it, so any member's will do.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from racos.core.messages import Payload, PayRecord

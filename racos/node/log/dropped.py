@@ -5,8 +5,6 @@ at once, and the parts of the batch's other values are as good as ever. Kept in 
 start the scrubber, or a read, finds the damage again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

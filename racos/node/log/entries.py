@@ -6,8 +6,6 @@ entry = references u32 | held u16 | values u16 | place of the descriptor
 place = segment u64 | offset u64 | length u32        (little-endian)
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice, starmap

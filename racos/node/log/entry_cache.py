@@ -4,8 +4,6 @@ Each of k members looks one up for every value that is read. That of a full batc
 lie in a file of its own, of which the index keeps nothing in memory.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from racos.mvcc.shelf import Shelf

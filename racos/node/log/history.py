@@ -5,8 +5,6 @@ forgotten what a batch was; who needs it takes the whole state instead
 (racos.node.peers.state_transfer).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 
@@ -104,7 +102,7 @@ class Past:
                 else:
                     following = self._places(first + len(batches) + 1)
                     descriptor = prefetch.descriptor(position, place, following)
-            except (NotYet, Unreadable):
+            except NotYet, Unreadable:
                 end = position
                 break
             batches.append((position, Payload(descriptor, coded)))

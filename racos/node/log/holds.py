@@ -4,8 +4,6 @@ A state is old when it has arrived. Were the batches since then forgotten, its t
 next one, and so on for as long as clients write.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 HOLD_SECONDS = 30.0  # without a sign that it is needed: time to install a large state and start

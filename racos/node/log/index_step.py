@@ -1,7 +1,5 @@
 """A step of an index that has to be durable before anything may follow from it."""
 
-from __future__ import annotations
-
 from racos.mvcc.shelf import Shelf
 from racos.storage.log import Log
 

@@ -4,12 +4,10 @@ Which parts of batches are needed (`catalog`), where a start begins to read (`re
 (`cleaner`), and the state for those who are behind what is left (`state_transfer`).
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from racos.core.config import Change, Configs
 from racos.core.effects import Chunk
@@ -38,7 +36,7 @@ from racos.storage.log import Appended, Replayed
 PATIENCE_SECONDS = 0.1  # of background work for its moment; then what needs none is done
 CLEANING_QUEUE_BYTES_MAX = 8 << 20  # above it nothing is rewritten until the disk has caught up
 
-ForKeeper: TypeAlias = Behind | StateRequest | StateChunk | AboutDescriptors
+ForKeeper = Behind | StateRequest | StateChunk | AboutDescriptors
 
 
 class Send(Protocol):

@@ -5,8 +5,6 @@ is known to be damaged is ended early. A start skips it once the index has appli
 behind all that the segment speaks about; in a cluster that nobody writes to, an empty one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ Their values lie on k members, and each of these frees by itself what a compacti
 member says in its greeting where it stood when its oldest such read began.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Large batches are written past the page cache, and after a reboot nothing is in 
 through many of them would wait for the disk once for each, and all members with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import chain, islice
 from typing import Final

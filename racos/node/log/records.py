@@ -1,12 +1,9 @@
 """Records of the core as records of the log, and back; and parts of batches read back from it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from enum import IntEnum
 from functools import lru_cache
-from typing import TypeAlias
 
 from crc32c import crc32c
 
@@ -43,7 +40,7 @@ class Kind(IntEnum):
     BALLOT = 30
 
 
-LogRecord: TypeAlias = tuple[int, bytes, list[Buffer]]  # kind, header, blobs
+type LogRecord = tuple[int, bytes, list[Buffer]]  # kind, header, blobs
 
 
 class BadDescriptor(Exception):
@@ -244,7 +241,7 @@ class LogReader:
         """Bytes of the log, not verified; None if they are not in memory, or cannot be read."""
         try:
             return self._log.read_now(place)
-        except (LogError, OSError):
+        except LogError, OSError:
             return None  # whoever then waits for them learns why
 
     def later(self, place: Place) -> Callable[[], bytes | None]:

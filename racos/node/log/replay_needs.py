@@ -6,8 +6,6 @@ a batch counts as lacking them until its index is durable beyond the guard: else
 start again with too few fragments, and none of it with a state to give.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

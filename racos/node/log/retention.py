@@ -4,8 +4,6 @@ A replay has to find every promise about a slot that the index does not call app
 reservation of the own lane (docs/protocol.md, restart). Segments before that hold values only.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 

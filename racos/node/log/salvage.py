@@ -5,8 +5,6 @@ record around it. So a sound fragment is kept though a byte beside it is damaged
 the last k.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Sequence
 
 from google.protobuf.message import DecodeError
@@ -71,7 +69,7 @@ class Salvage:
         try:
             descriptor = yield from catalog.awaited(position, self._prefetch, following)
             values = coded_values(descriptor, round_, lane)
-        except (Unreadable, DecodeError, ValueError):
+        except Unreadable, DecodeError, ValueError:
             return
         sound: dict[int, list[bytes]] = {}
         for index, places in entry.fragments.items():

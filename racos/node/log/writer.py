@@ -4,8 +4,6 @@ Fragments that were healed or moved, descriptors that came with another's state,
 written once more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from racos.core.messages import PayRecord, ReserveRecord

@@ -4,8 +4,6 @@
 member cannot say.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 

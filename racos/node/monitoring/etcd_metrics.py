@@ -2,8 +2,6 @@
 and alerts read them. What has no meaning here is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import (

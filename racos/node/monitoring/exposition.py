@@ -4,8 +4,6 @@ A member serves nobody meanwhile, and the others wait for its word. The library'
 escapes every name in every line anew, which takes several times as long as to collect the figures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 

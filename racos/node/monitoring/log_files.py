@@ -5,8 +5,6 @@ The latter is etcd's `--enable-log-rotation`:
 the rest compressed, in a thread of its own: nobody waits for that.
 """
 
-from __future__ import annotations
-
 import gzip
 import logging
 import os

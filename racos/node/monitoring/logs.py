@@ -3,8 +3,6 @@
 Whatever is logged may hold text of users, so nothing in it can end a line or command a terminal.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -4,8 +4,6 @@
 Collected when somebody asks, never on the way of a request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from prometheus_client import CollectorRegistry, ProcessCollector

@@ -1,7 +1,5 @@
 """A node's figures at one moment, for its metrics and for Status."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from racos.node.disk.free_space import RoomStatistics

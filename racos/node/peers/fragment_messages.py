@@ -1,8 +1,6 @@
 """How a member asks another one for fragments, or a descriptor, and how it is answered."""
 
-from __future__ import annotations
-
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.buffers import Buffer
 
@@ -47,7 +45,7 @@ class FragmentReply(NamedTuple):
     fragments: dict[int, Buffer]
 
 
-AboutFragments: TypeAlias = FragmentRequest | FragmentReply
+AboutFragments = FragmentRequest | FragmentReply
 
 
 class DescriptorRequest(NamedTuple):
@@ -61,4 +59,4 @@ class DescriptorReply(NamedTuple):
     descriptor: bytes
 
 
-AboutDescriptors: TypeAlias = DescriptorRequest | DescriptorReply
+AboutDescriptors = DescriptorRequest | DescriptorReply

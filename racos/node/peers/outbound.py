@@ -8,8 +8,6 @@ Likewise a beat waits for the next frame, if the last one has just shown that th
 lives. Safety does not depend on it: a frame may always take longer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from math import inf

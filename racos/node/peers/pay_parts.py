@@ -3,18 +3,15 @@
 The blobs are its descriptor, then each value's part of each fragment to hold, then the spare ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
-from typing import TypeAlias
 
 from racos.core.messages import Buffer, Pay, Payload
 from racos.core.quorum import bits
 from racos.node.peers.whole import WholePay
 
 # Lane, round, previous, held, spare, blobs for each fragment, and whether it has coded values.
-Head: TypeAlias = tuple[int, int, int, int, int, int, bool]
+type Head = tuple[int, int, int, int, int, int, bool]
 
 
 def split(message: Pay | WholePay, blobs: list[Buffer]) -> Head:

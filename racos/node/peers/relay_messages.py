@@ -1,8 +1,6 @@
 """What a member that waits for its vote and its deputy say: see `racos.node.growth.relay`."""
 
-from __future__ import annotations
-
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 TAG_BYTES: Final = 16
 
@@ -32,4 +30,4 @@ class ReadAnswer(NamedTuple):
     frontier: int
 
 
-Relaying: TypeAlias = Relayed | Declined | ReadAsk | ReadAnswer
+Relaying = Relayed | Declined | ReadAsk | ReadAnswer

@@ -7,12 +7,10 @@ protobuf, which never begins with a zero. Only members that read all kinds (`Hel
 sent any; others are told the same in protobuf.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 from struct import Struct
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from racos.core.messages import Beat, Buffer, Message, Pay, Payload, Probe, ProbeReply, Skip, State
 from racos.core.quorum import bits
@@ -20,8 +18,8 @@ from racos.node.peers import pay_parts
 from racos.node.peers.fragment_messages import AboutFragments, FragmentReply, FragmentRequest
 from racos.node.peers.whole import WholePay
 
-Said: TypeAlias = Pay | State | Skip | Probe | ProbeReply | Beat | AboutFragments
-Outgoing: TypeAlias = Message | WholePay | AboutFragments
+Said = Pay | State | Skip | Probe | ProbeReply | Beat | AboutFragments
+Outgoing = Message | WholePay | AboutFragments
 
 ZERO: Final = b"\x00"  # how a header with any begins
 KINDS: Final = 9
@@ -100,7 +98,7 @@ def decode(
                 said.append(_new(Skip, (lane, first, last)))
             else:
                 said.append(_new(Pay, (lane, last, first, Payload(bytes(next(rest))), held)))
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise ValueError("a statement is cut off") from None
     except StopIteration:
         raise ValueError("frame has fewer blobs than it names") from None

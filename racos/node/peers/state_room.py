@@ -5,8 +5,6 @@ fills this disk for a moment. So the next one waits until clearly more is free; 
 have shrunk, for ever longer times.
 """
 
-from __future__ import annotations
-
 PAUSE_SECONDS = 30.0
 PAUSE_SECONDS_MAX = 900.0
 WANTED_SECONDS = 10.0  # a replica that needs a state is told so more often

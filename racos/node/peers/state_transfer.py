@@ -13,8 +13,6 @@ descriptor and the number of references. Fragments that this replica has are kep
 missing, and healed like any others.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

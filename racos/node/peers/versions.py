@@ -1,7 +1,5 @@
 """What the other members' versions know, by what they said of themselves last."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

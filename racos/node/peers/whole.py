@@ -4,8 +4,6 @@ With its own part of the values such a peer is sent all that they consist of. It
 whose payload has more fragments than the peer is to hold, and these stay in its memory.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from racos.core.messages import Pay

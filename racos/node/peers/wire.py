@@ -6,11 +6,9 @@ header, without a copy, in the order in which `decode` reads them. Messages of a
 version does not know are passed over: newer peers may send them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from operator import ge
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from racos.core.ballots import NONE, Ballot, Pull, Settled
 from racos.core.effects import Chunk
@@ -154,9 +152,9 @@ class HashReply(NamedTuple):
 
 
 # What members tell each other beside the protocol.
-Remark: TypeAlias = Hello | Sample | Absence | Bridged | HashRequest
+Remark = Hello | Sample | Absence | Bridged | HashRequest
 
-NodeMessage: TypeAlias = (
+NodeMessage = (
     Message
     | Chunk
     | FragmentRequest
@@ -461,7 +459,7 @@ def _checked(lane: int, total: int) -> int:
     return lane
 
 
-_Blobs: TypeAlias = Iterator[Buffer]
+type _Blobs = Iterator[Buffer]
 
 
 def _pays(pays: Sequence[pb.Pay], blobs: _Blobs, total: int) -> list[Pay]:
@@ -671,7 +669,9 @@ def _state_request(request: pb.StateRequest, _blobs: _Blobs, _total: int) -> lis
 
 
 def _state_chunk(chunk: pb.StateChunk, _blobs: _Blobs, _total: int) -> list[StateChunk]:
-    if len(chunk.keys) != len(chunk.values) or any(map(ge, chunk.keys, chunk.keys[1:])):
+    if len(chunk.keys) != len(chunk.values) or any(
+        map(ge, chunk.keys, chunk.keys[1:], strict=False)
+    ):
         raise WireError("a part of a state without order")
     pairs = tuple(zip(chunk.keys, chunk.values, strict=True))
     if chunk.whole and not (len(pairs) == 1 and 0 < len(pairs[0][1]) <= chunk.whole - chunk.offset):

@@ -1,7 +1,5 @@
 """Users and roles as they travel in a batch: changes of them, and all of them from elsewhere."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

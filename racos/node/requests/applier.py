@@ -5,8 +5,6 @@ behind it waits, on every replica alike, until they are here. So it does while a
 is about many keys is worked out, in steps between which the node does everything else.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence

@@ -6,12 +6,10 @@ proposed in, so commands are bound to their slot only once that is known (and ag
 became null).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress, groupby, islice, repeat
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from racos.core.config import Change
 from racos.core.generations import Regroup
@@ -57,7 +55,7 @@ from racos.node.requests.command_codec import decode_plain, encode_plain
 from racos.pb import batch_pb2 as pb
 from racos.varint import number_at
 
-_AnyCommand: TypeAlias = Command | Operation
+_AnyCommand = Command | Operation
 
 _new: Final = tuple.__new__  # of a NamedTuple, without a Python function in between
 _COMMANDS: Final = 0x0A  # the tag of a batch's commands

@@ -7,8 +7,6 @@ If more comes than can be written, whoever is first has waited until his deadlin
 while his write is under way; so does the next. So those who are that late let the others go first.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from itertools import groupby

@@ -4,8 +4,6 @@ Their operations have the bytes of `plain_puts`, but for two tags. Unlike `short
 be of any size.
 """
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import Final
 

@@ -1,10 +1,6 @@
 """Commands without values as they travel in a batch: compaction, leases, alarms, accounts,
 members."""
 
-from __future__ import annotations
-
-from typing import TypeAlias
-
 from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
     Alarm,
@@ -21,7 +17,7 @@ from racos.node.requests.account_codec import decode_change, encode_change
 from racos.node.requests.member_codec import decode_member, encode_member
 from racos.pb import batch_pb2 as pb
 
-PlainCommand: TypeAlias = Compact | LeaseCommand | AlarmSwitch | AuthCommand | MemberCommand
+PlainCommand = Compact | LeaseCommand | AlarmSwitch | AuthCommand | MemberCommand
 
 
 def encode_plain(target: pb.Command, command: PlainCommand) -> None:

@@ -3,8 +3,6 @@
 Replicas tell their core of it when the batch is applied (`Replica.change`, `Replica.end_before`).
 """
 
-from __future__ import annotations
-
 from racos.core.config import Change
 from racos.core.generations import Regroup
 from racos.pb import batch_pb2 as pb

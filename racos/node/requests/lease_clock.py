@@ -21,8 +21,6 @@ too, once it is applied, and until then an expiry names a renewal that is not th
 so, every lease gets its full TTL again. A replica that was restarted always does that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 from math import inf

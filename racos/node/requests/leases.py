@@ -8,8 +8,6 @@ says that a lease lives whose revocation somebody was told of already; and so is
 unknown here, which may exist all the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Changes of the members as they travel in a batch."""
 
-from __future__ import annotations
-
 from racos.mvcc.members.commands import (
     MemberAdd,
     MemberCommand,

@@ -37,8 +37,6 @@ waits for the newest round, though, so that pays only with more than two writes 
 Safety never depends on when a batch is proposed.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ protobuf writes. Batches are lists, and protobuf joins the lists of messages tha
 so that a descriptor may be made, and read, partly here and partly there.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from struct import Struct
 from typing import Final

@@ -4,8 +4,6 @@ As `plain_puts`, for the transactions that an API server sends (`racos.mvcc.swap
 those that protobuf writes.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Final
 

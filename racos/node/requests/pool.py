@@ -8,8 +8,6 @@ Waiting longer gathers a pool, but only delays clients that come at random. What
 who comes while a round is under way: of a pool that was gathered, hardly anybody.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

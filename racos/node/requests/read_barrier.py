@@ -1,7 +1,5 @@
 """Linearizable reads from their arrival until what they must see is applied here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from racos.errors import RequestTimedOut

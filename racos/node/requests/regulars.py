@@ -7,8 +7,6 @@ Lanes with regulars go at the pace of the slowest. That pays only among equals, 
 account of the delays that it causes, and gives up for a while when they are too long.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 _SMOOTHING: Final = 0.1  # weight of the newest round

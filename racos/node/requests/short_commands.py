@@ -4,8 +4,6 @@ As `plain_puts` and `plain_swaps`, for what `racos.mvcc.txn_bytes` reads and the
 transactions of other shapes, deletions, and puts with a lease. None has a coded value.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from racos.mvcc import txn_bytes

@@ -4,8 +4,6 @@ The bytes are those that protobuf writes. What `ByUser` has before its caller ar
 batch of its one command: so these are made, and read, as those of any other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final

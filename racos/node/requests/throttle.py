@@ -8,8 +8,6 @@ Nothing is held back unless bytes were seen to wait for the network: batches tha
 of disks, or distance, do not get quicker by being few.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The flags about clients' connections, and about plain HTTP on them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from racos.node.settings.flags import Given

@@ -5,15 +5,12 @@ from its data directory if there is one; `NodeConfig` itself checks that its par
 however it was made.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from math import inf
 from pathlib import Path
-from typing import TypeAlias
 from urllib.parse import urlsplit
 
 from racos.core.engine import ENGINES, LANES, data_fragments_max
@@ -325,7 +322,7 @@ def _retention(given: Given) -> tuple[float, int]:
         raise ConfigError(f'--auto-compaction-retention is "{text}": {error}') from None
 
 
-_Founding: TypeAlias = tuple[str, tuple[str, ...], Members, tuple[str, ...]]
+type _Founding = tuple[str, tuple[str, ...], Members, tuple[str, ...]]
 
 
 def _origin(given: Given, data_dir: Path) -> tuple[Identity | None, _Founding]:

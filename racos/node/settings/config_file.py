@@ -4,8 +4,6 @@ Keys are names of flags; the TLS flags may also stand in etcd's two sections. Wh
 otherwise than a person does (`name: no`, a list of URLs) is taken as it stands there.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Every flag of etcd 3.5 and 3.6, and Racos's own: kind, default, and what Racos does with it."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ and the warnings for those that have none. What a text means is decided once, in
 `racos.node.settings.config`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

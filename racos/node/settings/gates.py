@@ -1,7 +1,5 @@
 """etcd's `--feature-gates`: which of them say what happens here anyway."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 __all__ = ["without_effect"]

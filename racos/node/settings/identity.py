@@ -10,13 +10,11 @@ A lane is a member's place in the order of ids when the cluster began. Who comes
 another gets its lane, whatever its id.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from racos.core.engine import LANES
 from racos.mvcc.members.table import Members as Table
@@ -47,7 +45,7 @@ __all__ = [
 
 log = logging.getLogger(__name__)
 
-Members: TypeAlias = tuple[tuple[str, tuple[str, ...]], ...]  # names and peer URLs
+type Members = tuple[tuple[str, tuple[str, ...]], ...]  # names and peer URLs
 
 
 class Identity(NamedTuple):

@@ -1,7 +1,5 @@
 """The flags about the log: where it goes, and how its files are rotated."""
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The TLS flags: what they ask for on either side, as etcd understands them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Agreement, order and validity of what replicas decide and say."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import blake2b
 

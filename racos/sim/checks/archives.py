@@ -1,7 +1,5 @@
 """What backups and long lists hold."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import zip_longest

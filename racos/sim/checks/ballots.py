@@ -1,7 +1,5 @@
 """The same promises under the queue engine (docs/queue-engine.md), whose replicas say Ballots."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from racos.core.ballots import NONE, PROPOSAL, Ballot, Settled, is_state, phase_of

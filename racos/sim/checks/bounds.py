@@ -1,7 +1,5 @@
 """Bounds of everything that queues in a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Counters under compare-and-swap."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from racos.mvcc.command import Put, Range, Txn, TxnResult

@@ -1,7 +1,5 @@
 """The ghost ledger: what each disk must hold, against what was said and what is found there."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from itertools import combinations

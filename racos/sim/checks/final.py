@@ -1,7 +1,5 @@
 """The states that the replicas end with, against the model's."""
 
-from __future__ import annotations
-
 from racos.mvcc.command import Range
 from racos.mvcc.store import Store
 from racos.sim.history import same_kv

@@ -1,7 +1,5 @@
 """Configuration epochs: what is said where a lane is off, and who believes what."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from racos.core.config import Change, Config

@@ -1,7 +1,5 @@
 """P-15: what was proposed, against what its callers know by then."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from racos.core.messages import PayRecord

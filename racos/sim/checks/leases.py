@@ -1,7 +1,5 @@
 """P-12: what holders of leases were told, against when leases ended."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The cluster hands out the order itself: the decided batches, and in every answer
 saw. So no search is needed. Cost: O(calls * log).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from racos.mvcc.auth.commands import AuthCommand

@@ -1,7 +1,5 @@
 """Equal states."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

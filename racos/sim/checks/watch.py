@@ -1,7 +1,5 @@
 """What watchers are promised."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A client that speaks raw frames: it can say what a well-behaved one never would."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import struct
@@ -65,7 +63,7 @@ class RawPeer:
                 raw = await self.reader.readexactly(9)
                 high, low, kind, flags, stream = FRAME_HEADER.unpack(raw)
                 return Frame(kind, flags, stream, await self.reader.readexactly(high << 8 | low))
-        except (asyncio.IncompleteReadError, ConnectionResetError):
+        except asyncio.IncompleteReadError, ConnectionResetError:
             return None
 
     async def until(self, kind: int, stream: int | None = None) -> Frame:

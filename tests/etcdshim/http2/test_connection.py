@@ -1,7 +1,5 @@
 """The server's side of HTTP/2, frame by frame: what it answers, refuses, and bounds."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator, Callable

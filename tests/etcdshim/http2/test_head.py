@@ -1,7 +1,5 @@
 """What is remembered of a client's header blocks never changes what a later one means."""
 
-from __future__ import annotations
-
 import itertools
 
 import hpack

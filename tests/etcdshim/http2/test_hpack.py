@@ -1,7 +1,5 @@
 """Header compression against the `hpack` library, and what no client may send."""
 
-from __future__ import annotations
-
 import contextlib
 
 import hpack

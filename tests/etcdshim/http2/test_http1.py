@@ -1,7 +1,5 @@
 """HTTP/1.1 on the same port: several requests on one connection, and what is refused."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

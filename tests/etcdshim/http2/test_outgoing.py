@@ -1,7 +1,5 @@
 """Long answers are cut into frames that the peer takes, wherever their parts end."""
 
-from __future__ import annotations
-
 import itertools
 import random
 
