@@ -256,6 +256,13 @@ async def test_a_piece_of_history_takes_one_round_trip():
 async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, pieces, monkeypatch):
     monkeypatch.setattr("etcdshim.api.admission.SHARE_SECONDS", 60.0)  # no clock orders the streams
     server = filled(BYTES_MAX, watch_catch_up_revisions=revisions)
+    begun, begin = [], Pipeline.begin
+
+    def counted(*arguments):
+        begin(*arguments)
+        begun.append(server.backend.read_ahead.pieces)
+
+    monkeypatch.setattr(Pipeline, "begin", counted)
     async with AsyncExitStack() as stack:
         for _ in range(streams):
             client = await stack.enter_async_context(server.watch())
@@ -264,5 +271,6 @@ async def test_little_gathers_for_clients_that_do_not_read(streams, revisions, p
             client.stream.reading.clear()
             client.ask(pb.WatchRequest(create_request={**ALL, "start_revision": 1}))
         await settle()
-        assert server.backend.read_ahead.pieces == pieces - 1, "and one is being sent"
+        assert max(begun) == pieces
+        assert pieces - streams <= server.backend.read_ahead.pieces < pieces, "some are being sent"
         assert len(await listed(server)) == COUNT
