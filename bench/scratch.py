@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from racos.paths import is_dir
+
 from .cases import counted
 from .local import ClusterError, EtcdCluster, LocalCluster
 
@@ -37,7 +39,7 @@ def remove_leftovers(named: Path | None, say: Callable[[str], None]) -> None:
     `say` takes a line for each. Whatever else is there, and what cannot be told, is left alone.
     """
     for directory in sorted(_parent(named).glob(f"{_PREFIX}*")):
-        if directory.is_symlink() or not directory.is_dir():
+        if directory.is_symlink() or not is_dir(directory):
             continue
         # Without a lock it is none of ours, or that of another user; BlockingIOError: it is in use.
         unclear = suppress(FileNotFoundError, PermissionError, BlockingIOError)

@@ -10,6 +10,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from racos.paths import exists
+
 from .cases import Case
 from .compare import Plan, Progress, compare
 from .drive import BenchError
@@ -43,7 +45,7 @@ def run_suite(
     _check_directory(directory, nodes, bool(options.get("tls")))
     for part in parts.values():
         path = _path(directory, part)
-        if path.exists() or (chosen and part.name not in chosen):
+        if exists(path) or (chosen and part.name not in chosen):
             continue
         plan = Plan(
             cases=cases_of(part, nodes),
@@ -56,7 +58,7 @@ def run_suite(
             **options,
         )
         _write(path, compare(plan, progress, cut_short))
-    return [part.name for part in parts.values() if not _path(directory, part).exists()]
+    return [part.name for part in parts.values() if not exists(_path(directory, part))]
 
 
 def cases_of(part: Part, nodes: int) -> tuple[Case, ...]:
@@ -78,7 +80,7 @@ def read_parts(directory: Path) -> dict[str, Comparison]:
     for parts in SUITES.values():
         for part in parts:
             path = _path(directory, part)
-            if path.exists():
+            if exists(path):
                 found[part.name] = _read(path)
     return found
 

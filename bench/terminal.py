@@ -19,6 +19,7 @@ from rich.progress import (
 )
 from rich.table import Column
 
+from racos.paths import is_dir
 from racos.tls.client import ClientTls
 
 from .cases import Case
@@ -140,7 +141,7 @@ def _prepare(systems: Sequence[str], etcd: str | None, data_dir: Path | None) ->
 def _check_places(*files: Path | None) -> None:
     """Raises BenchError now for what would else fail when all is measured."""
     for path in files:
-        if path is not None and not path.parent.is_dir():
+        if path is not None and not is_dir(path.parent):
             raise BenchError(f"{path}: there is no directory {path.parent}")
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, NoReturn
 import typer
 
 from racos import __version__
+from racos.paths import exists
 
 from .backup import restore_command, snapshot_app
 from .certs import certs_command
@@ -403,8 +404,8 @@ def _prepare(
     """A new cluster, or the one that the directory remembers unless another one is asked for."""
     fragments = (f"--data-fragments={data_fragments}",) if data_fragments else ()
     engines = (f"--engine={engine}",) if engine not in (None, "lanes") else ()
-    if not (data_dir / STATE_FILE).exists():
-        if data_dir.exists() and any(data_dir.iterdir()):
+    if not exists(data_dir / STATE_FILE):
+        if exists(data_dir) and any(data_dir.iterdir()):
             raise ClusterError(f"{data_dir} is not empty and holds no cluster: choose another")
         return LocalCluster(
             3 if nodes is None else nodes,

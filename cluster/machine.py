@@ -4,6 +4,8 @@ import os
 import pwd
 from pathlib import Path
 
+from racos.paths import exists
+
 from .spec import ClusterError, load
 
 _DATA_DIR = b"--data-dir="
@@ -28,7 +30,7 @@ def running_clusters() -> dict[Path, list[str]]:
 def act_as_owner(directory: Path) -> None:
     """Give up being root for good where the cluster is another user's: files of root's in there
     would keep the owner from going on with it."""
-    if os.geteuid() != 0 or not directory.exists():
+    if os.geteuid() != 0 or not exists(directory):
         return
     owner = directory.stat()
     if owner.st_uid == 0:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from racos.paths import exists
 from racos.tls.client import CACERT, CERT, KEY
 
 from .spec import ClusterError
@@ -74,14 +75,14 @@ def make(
     clients = list(clients)
     _check_names([*members, *clients])
     wanted = [paths(directory, name) for name in (*members, *clients)]
-    there = [pair.key for pair in wanted if pair.key.exists() or pair.cert.exists()]
+    there = [pair.key for pair in wanted if exists(pair.key) or exists(pair.cert)]
     if there and not replace:
         raise ClusterError(
             f"{', '.join(map(str, there))}: there already; --replace makes new ones, which members "
             "and clients use from their next connection on"
         )
     own = paths(directory, AUTHORITY)
-    is_new = not (own.cert.exists() or own.key.exists())
+    is_new = not (exists(own.cert) or exists(own.key))
     if not is_new:
         try:
             authority = Authority.open(*own)

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from pathlib import Path
 
+from racos.paths import exists
 from racos.syscalls import pidfd_open, pidfd_send_signal
 
 _LEASH = Path(__file__).with_name("leash.py")
@@ -42,7 +43,7 @@ class Process:
         words = list(command)
         if leashed:
             words = [sys.executable, "-I", "-S", str(_LEASH), str(os.getpid()), *command]
-        log_start = log.stat().st_size if log.exists() else 0
+        log_start = log.stat().st_size if exists(log) else 0
         pid = _spawn(words, log, environ)
         stat = _stat(pid)
         assert stat is not None, "a child stays in /proc until it is waited for"

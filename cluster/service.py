@@ -12,6 +12,7 @@ import typer
 
 import racos
 from racos.endpoints import listed
+from racos.paths import exists, is_dir, is_file
 from racos.unix_socket import socket_path
 
 from .help import Commands
@@ -61,7 +62,7 @@ def install_command(
     _check_name(unit)
     data = Path("/var/lib") / unit
     settings, service = _files(root, unit)
-    is_kept = settings.exists() and not replace
+    is_kept = exists(settings) and not replace
     if is_kept and context.args:
         raise ClusterError(f"{settings} is there already: edit it, or give --replace")
     texts = {"data-dir": str(data), **(_kept(settings) if is_kept else _settings(context.args))}
@@ -69,7 +70,7 @@ def install_command(
         _check_readable(Path(sys.executable), Path(racos.__file__))
         if Path(texts["data-dir"]) != data:
             raise ClusterError(f"--data-dir other than {data} needs a --user whose it is")
-    was_there, places = service.exists(), _written_places(texts, data)
+    was_there, places = exists(service), _written_places(texts, data)
     if not is_kept:
         settings.parent.mkdir(parents=True, exist_ok=True)
         _write(settings, _environment(texts), 0o600)
@@ -96,7 +97,7 @@ def uninstall_command(unit: Unit = "racos", root: Root = Path("/")) -> None:
     """Stop the service and remove it. Its data and settings stay."""
     _check_name(unit)
     settings, service = _files(root, unit)
-    if not service.exists():
+    if not exists(service):
         raise ClusterError(f"no service {unit}: {service} is not there")
     _keep_foreign(service)
     if _can_start(root):
@@ -109,7 +110,7 @@ def uninstall_command(unit: Unit = "racos", root: Root = Path("/")) -> None:
 
 def _keep_foreign(service: Path) -> None:
     """Copy a unit that was not written here: etcd's may be the only record of its flags."""
-    if not service.is_file() or _DESCRIPTION.encode() in service.read_bytes():
+    if not is_file(service) or _DESCRIPTION.encode() in service.read_bytes():
         return
     copy = service.with_name(f"{service.name}.before-racos")
     while os.path.lexists(copy):
@@ -197,7 +198,7 @@ def _check_readable(*paths: Path) -> None:
     """Whether a user made for the service can run what is installed here."""
     for path in paths:
         for part in (path.resolve(), *path.resolve().parents):
-            wanted = 0o001 if part.is_dir() else 0o004
+            wanted = 0o001 if is_dir(part) else 0o004
             if not part.stat().st_mode & wanted:
                 raise ClusterError(
                     f"{part} is closed to other users: install Racos where all may read it, such "
@@ -269,7 +270,7 @@ def _write(path: Path, text: str, mode: int) -> None:
 
 
 def _can_start(root: Path) -> bool:
-    return root == Path("/") and _RUNNING.is_dir() and shutil.which("systemctl") is not None
+    return root == Path("/") and is_dir(_RUNNING) and shutil.which("systemctl") is not None
 
 
 def _systemctl(*words: str) -> None:

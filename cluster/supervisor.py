@@ -20,6 +20,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import ClassVar, Self
 
+from racos.paths import exists
 from racos.tls.client import ClientTls
 
 from . import pki
@@ -79,7 +80,7 @@ class Supervisor:
         spec = lay_out(n, system=self.system, client_port=base_port, flags=tuple(flags), tls=tls)
         self._temporary = data_dir is None
         directory = Path(tempfile.mkdtemp(prefix="racos-") if data_dir is None else data_dir)
-        if (directory / STATE_FILE).exists():
+        if exists(directory / STATE_FILE):
             raise ClusterError(f"{directory} holds a cluster: open it, or choose another directory")
         self._set_up(spec, directory, detached)
 
@@ -285,9 +286,9 @@ class Supervisor:
         aside = next(
             path
             for number in count(1)
-            if not (path := old.with_name(f"{name}.removed-{number}")).exists()
+            if not exists(path := old.with_name(f"{name}.removed-{number}"))
         )
-        if old.exists():
+        if exists(old):
             old.rename(aside)
         return aside
 
@@ -387,7 +388,7 @@ class Supervisor:
 
     def _start(self, node: NodeSpec) -> None:
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if self.spec.tls and not pki.paths(self._tls_path, _CLIENT).cert.exists():
+        if self.spec.tls and not exists(pki.paths(self._tls_path, _CLIENT).cert):
             hosts = dict.fromkeys(self.names, ("127.0.0.1", "localhost"))
             # Replaced: what an interrupted start has left.
             pki.make(self._tls_path, hosts, [_CLIENT], days=_CERTIFICATE_DAYS, replace=True)
@@ -402,7 +403,7 @@ class Supervisor:
 
     def _adopt(self) -> None:
         """Takes over the nodes that the state file knows and we do not."""
-        if not (self.directory / STATE_FILE).exists():
+        if not exists(self.directory / STATE_FILE):
             return  # nothing was ever started here
         _, pids = load(self.directory)
         boot = boot_id()
@@ -418,7 +419,7 @@ class Supervisor:
             for name, process in self._processes.items()
         }
         with locked(self.directory):
-            if (self.directory / STATE_FILE).exists():  # others may have started nodes meanwhile
+            if exists(self.directory / STATE_FILE):  # others may have started nodes meanwhile
                 known = load(self.directory)[1]
                 pids |= {name: pid for name, pid in known.items() if self._is_newer(name, pid)}
             save(self.directory, self.spec, pids)

@@ -77,6 +77,7 @@ from racos.node.node import Node
 from racos.node.settings.config import ConfigError, NodeConfig
 from racos.node.settings.flags import parse_seconds
 from racos.node.settings.identity import identify
+from racos.paths import exists
 from racos.storage.descriptors import TooFew, for_clients, raise_limit
 from racos.storage.disk import Disk, OsDisk, is_about_disk
 from racos.storage.identity import IdentityError, is_about_identity
@@ -260,10 +261,10 @@ def run(
     try:
         raise_limit()
         # Begun by an earlier start: before anybody looks at the rest of the directory.
-        is_interrupted = (config.data_dir / "new-cluster").exists()
+        is_interrupted = exists(config.data_dir / "new-cluster")
         if is_interrupted:
             config = _begin_alone(config)
-        if (config.data_dir / "member").exists():
+        if exists(config.data_dir / "member"):
             _take_over(config)
         if is_unfinished(config.data_dir):
             raise BackupError(

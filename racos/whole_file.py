@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from racos.paths import exists, is_file
+
 __all__ = ["PRIVATE", "is_special", "naming", "whole_file"]
 
 PRIVATE: Final = 0o600
@@ -14,7 +16,7 @@ PRIVATE: Final = 0o600
 
 def is_special(path: Path) -> bool:
     """Whether a pipe, a device or a directory is there, which no file may replace."""
-    return path.exists() and not path.is_file()
+    return exists(path) and not is_file(path)
 
 
 @contextmanager
@@ -37,7 +39,7 @@ def whole_file(path: Path, mode: int | None = None, suffix: str = "") -> Generat
         try:
             descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
             with open(descriptor, "wb") as file:
-                if mode is None and target.exists():
+                if mode is None and exists(target):
                     shutil.copymode(target, draft)
                 yield file
                 file.flush()

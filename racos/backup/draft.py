@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from racos.node.disk.datadir import LOG_FOLDER
+from racos.paths import exists
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME
 
@@ -22,7 +23,7 @@ def install(data_dir: Path, *others: str) -> None:
     """Move log, identity and `others` out of a complete draft, as far as they are still there."""
     draft = data_dir / DRAFT
     for name in (LOG_FOLDER, *others, IDENTITY_NAME):
-        if (draft / name).exists():
+        if exists(draft / name):
             os.rename(draft / name, data_dir / name)
             OsDisk(data_dir).sync_directory()
     shutil.rmtree(draft, ignore_errors=True)
@@ -30,4 +31,4 @@ def install(data_dir: Path, *others: str) -> None:
 
 def is_unfinished(data_dir: Path) -> bool:
     """Whether a member's files were begun there, and do not all have their places."""
-    return (data_dir / DRAFT).exists() and not (data_dir / IDENTITY_NAME).exists()
+    return exists(data_dir / DRAFT) and not exists(data_dir / IDENTITY_NAME)

@@ -9,6 +9,7 @@ from types import TracebackType
 from racos.backup.reader import BadDatabase
 from racos.backup.source import BackupError, Source
 from racos.backup.wal import CHANGE, REQUEST, BadLog, read_tail
+from racos.paths import exists, matching
 from racos.pb import backup_pb2 as pb
 
 __all__ = ["EtcdMember", "has_etcd"]
@@ -23,7 +24,7 @@ _V2_REQUEST = re.compile(rb"\x12.(?:PUT|POST)\x1a..?/1/", re.DOTALL)
 def has_etcd(data_dir: Path) -> bool:
     """Whether an etcd ever wrote anything there."""
     member = data_dir / "member"
-    return (member / "snap" / "db").exists() or any((member / "wal").glob("*.wal"))
+    return exists(member / "snap" / "db") or any(matching(member / "wal", "*.wal"))
 
 
 class EtcdMember:
@@ -35,7 +36,7 @@ class EtcdMember:
     def __init__(self, data_dir: Path) -> None:
         snapshots = data_dir / "member" / "snap"
         path = snapshots / "db"
-        if not path.exists():
+        if not exists(path):
             raise BadDatabase(f"{path} is missing")
         self._lock = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
@@ -58,10 +59,10 @@ class EtcdMember:
             if entry.type != REQUEST:
                 self._change(entry)
         self.has_v2_keys = any(
-            _V2_NODE in path.read_bytes() for path in sorted(snapshots.glob("*.snap"))[-1:]
+            _V2_NODE in path.read_bytes() for path in matching(snapshots, "*.snap")[-1:]
         ) or any(
             _V2_REQUEST.search(path.read_bytes())
-            for path in (data_dir / "member").glob("wal/*.wal")
+            for path in matching(data_dir / "member" / "wal", "*.wal")
         )
 
     def __enter__(self) -> EtcdMember:

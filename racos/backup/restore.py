@@ -31,6 +31,7 @@ from racos.node.log.records import encode
 from racos.node.requests.batch_codec import BatchEncoder
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity, identify, remember
+from racos.paths import exists, is_dir
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME, LOCK_NAME, DirectoryLock
 from racos.storage.log import Log
@@ -76,7 +77,7 @@ def restore(
     state = _bumped(source.state(), bump_revision)
     target = config.data_dir
     _check_empty(target)
-    is_new = not target.exists()
+    is_new = not exists(target)
     with DirectoryLock(target):
         _check_empty(target)  # another one may have had the lock until now
         try:
@@ -99,10 +100,10 @@ def _check_empty(target: Path) -> None:
     known = {LOCK_NAME, _OF_A_VOLUME}
     if is_unfinished(target):
         known.add(DRAFT)
-        if (target / DRAFT / IDENTITY_NAME).exists():
+        if exists(target / DRAFT / IDENTITY_NAME):
             known.add(LOG_FOLDER)  # it was moved already
-    if target.exists() and (
-        not target.is_dir() or any(each.name not in known for each in target.iterdir())
+    if exists(target) and (
+        not is_dir(target) or any(each.name not in known for each in target.iterdir())
     ):
         raise BackupError(f'data-dir "{target}" not empty or could not be read')
 
@@ -110,7 +111,7 @@ def _check_empty(target: Path) -> None:
 def _clear(target: Path) -> None:
     """The draft last: it tells whose the log is."""
     for name in (LOG_FOLDER, DRAFT):
-        if (target / name).exists():
+        if exists(target / name):
             shutil.rmtree(target / name)
 
 

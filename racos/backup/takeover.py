@@ -26,6 +26,7 @@ from racos.mvcc.auth.commands import AuthSwitch
 from racos.mvcc.command import Command, unsigned
 from racos.node.disk.datadir import LOG_FOLDER
 from racos.node.settings.config import NodeConfig
+from racos.paths import exists
 from racos.storage.disk import OsDisk
 from racos.storage.identity import IDENTITY_NAME, DirectoryLock
 
@@ -57,12 +58,12 @@ def take_over(config: NodeConfig, read: _Read) -> str:
     target = config.data_dir
     if not has_etcd(target):
         return ""
-    is_begun = (target / DRAFT / IDENTITY_NAME).exists()
-    if (target / IDENTITY_NAME).exists() or ((target / LOG_FOLDER).exists() and not is_begun):
+    is_begun = exists(target / DRAFT / IDENTITY_NAME)
+    if exists(target / IDENTITY_NAME) or (exists(target / LOG_FOLDER) and not is_begun):
         return _compare(target, read)
     with DirectoryLock(target):
         told = f"{target}: took etcd's data over"
-        if not (target / LOG_FOLDER).exists():
+        if not exists(target / LOG_FOLDER):
             try:
                 told = _write(config, read)
             except (BadDatabase, BadLog, DecodeError) as error:
@@ -106,7 +107,7 @@ def _write(config: NodeConfig, read: _Read) -> str:
         state = member.source.state()
         _check(config, member)
         _check_outcomes(target, member.source, state, requests)
-        if draft.exists():
+        if exists(draft):
             shutil.rmtree(draft)
         draft.mkdir(mode=0o700)
         try:

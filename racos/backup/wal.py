@@ -12,6 +12,7 @@ from typing import NamedTuple
 from crc32c import crc32c
 from google.protobuf.message import DecodeError
 
+from racos.paths import matching
 from racos.pb import backup_pb2 as pb
 
 __all__ = ["CHANGE", "REQUEST", "BadLog", "Tail", "read_tail"]
@@ -77,7 +78,7 @@ def read_tail(folder: Path, index: int) -> Tail:
 def _from(folder: Path, index: int) -> list[Path]:
     """The files from the one that has an entry on. Their names are SEQUENCE-INDEX.wal, in hex."""
     found = []
-    for path in sorted(folder.glob("*-*.wal")):
+    for path in matching(folder, "*-*.wal"):
         sequence, _, first = path.stem.partition("-")
         try:
             found.append((int(sequence, 16), int(first, 16), path))

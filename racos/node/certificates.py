@@ -5,6 +5,7 @@ from pathlib import Path
 
 from racos.node.settings.config import address
 from racos.node.settings.flags import ConfigError
+from racos.paths import exists
 from racos.tls.credentials import Credentials
 from racos.tls.pem import TlsFileError
 from racos.tls.settings import TlsSettings
@@ -36,7 +37,7 @@ def open_credentials(
 
 def _make_missing(settings: TlsSettings, urls: Iterable[str], years: int) -> None:
     cert_file, key_file = Path(settings.cert_file), Path(settings.key_file)
-    if cert_file.exists() and key_file.exists():
+    if exists(cert_file) and exists(key_file):
         return
     from racos.tls.authority import self_signed
 

@@ -25,6 +25,7 @@ from racos.backup.source import BackupError, Source
 from racos.node.disk.datadir import LOG_FOLDER, aside
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import recall
+from racos.paths import exists
 from racos.salvage.salvage import NotSalvaged, Salvaged, salvage
 from racos.storage.ballast import BALLAST_NAME
 from racos.storage.disk import OsDisk
@@ -45,7 +46,7 @@ _GUIDE = "see docs/lost-quorum.md"
 
 def is_under_way(directory: Path) -> bool:
     """Whether a crash interrupted it when all that is new was there."""
-    return (directory / _DRAFT).exists()
+    return exists(directory / _DRAFT)
 
 
 def begin_alone(config: NodeConfig) -> tuple[NodeConfig, str]:
@@ -67,7 +68,7 @@ def begin_alone(config: NodeConfig) -> tuple[NodeConfig, str]:
 def _why_not(config: NodeConfig) -> str:
     """Why there is nothing to do, if that is so; then there is a note."""
     directory = config.data_dir
-    if (directory / _NOTE).exists():
+    if exists(directory / _NOTE):
         return _noted(directory / _NOTE)
     if config.kept is not None and len(config.kept.members) > 1:
         return ""
@@ -133,7 +134,7 @@ def _check(config: NodeConfig, found: Salvaged) -> None:
 
 def _write_note(part: Path, directory: Path) -> None:
     number = 1
-    while (directory / f"{_BEFORE}{number}").exists():
+    while exists(directory / f"{_BEFORE}{number}"):
         number += 1
     note = {"made": _now(), "before": f"{_BEFORE}{number}"}
     file = OsDisk(part).create(_NOTE)
@@ -145,18 +146,18 @@ def _write_note(part: Path, directory: Path) -> None:
 def _install(directory: Path) -> Path:
     """Put aside what was there, and the new files in its place; where the old ones are now."""
     draft = directory / _DRAFT
-    noted = draft if (draft / _NOTE).exists() else directory
+    noted = draft if exists(draft / _NOTE) else directory
     before = directory / str(json.loads((noted / _NOTE).read_bytes())["before"])
-    if (draft / LOG_FOLDER).exists():  # what is in the directory is the old one's
+    if exists(draft / LOG_FOLDER):  # what is in the directory is the old one's
         before.mkdir(mode=0o700, exist_ok=True)
         indexes = [directory / name for name in INDEX_FOLDERS]
         old = [*indexes, *aside(directory), directory / LOG_FOLDER, directory / IDENTITY_NAME]
         for path in old:
-            if path.exists():
+            if exists(path):
                 _move(path, before / path.name)
         (before / LOG_FOLDER / BALLAST_NAME).unlink(missing_ok=True)  # it holds nothing
     for name in (LOG_FOLDER, _NOTE, IDENTITY_NAME):
-        if (draft / name).exists():
+        if exists(draft / name):
             _move(draft / name, directory / name)
     shutil.rmtree(draft)
     OsDisk(directory).sync_directory()

@@ -22,6 +22,7 @@ from racos.mvcc.command import CodedValue, KeyValue
 from racos.mvcc.view import View
 from racos.node.disk.datadir import LOG_FOLDER, aside
 from racos.node.settings.identity import recall
+from racos.paths import exists, is_dir
 from racos.salvage.remains import Remains
 from racos.salvage.state import State, common_generations
 from racos.salvage.strangers import strangers
@@ -107,7 +108,7 @@ def salvage(
             if not is_locked and (lock := _lock(directory)) is not None:
                 stack.enter_context(lock)
             for place in (directory, *aside(directory)):
-                if (place / LOG_FOLDER).is_dir() or index_path(place).is_dir():
+                if is_dir(place / LOG_FOLDER) or is_dir(index_path(place)):
                     survivors.append(Survivor(place, identity, is_aside=place != directory))
                     stack.callback(survivors[-1].close)
         if not survivors:
@@ -164,7 +165,7 @@ def _identities(directories: Sequence[Path]) -> Iterator[tuple[Path, Identity]]:
             identity = recall(directory, "lanes")
         except IdentityError as error:
             raise NotSalvaged(str(error)) from None
-        if identity is None and (directory / IDENTITY_NAME).exists():
+        if identity is None and exists(directory / IDENTITY_NAME):
             raise NotSalvaged(
                 f"{directory}: an earlier version wrote it, which did not note the members: start "
                 "it once with the --initial-... flags that it had, for which it needs no quorum"

@@ -25,6 +25,7 @@ from racos.node.log import entries, records
 from racos.node.log.checkpoint import read_applied
 from racos.node.log.entries import Entry
 from racos.node.log.retention import read_start
+from racos.paths import exists, is_dir
 from racos.salvage.holes import Holes
 from racos.storage.copy_mark import is_marked_copy
 from racos.storage.disk import Disk, File, ReadOnlyDisk, is_bad_file
@@ -67,7 +68,7 @@ class Survivor:
         self.is_aside = is_aside
         self.identity = identity
         self._folder = directory / LOG_FOLDER
-        self._disk: Disk = ReadOnlyDisk(self._folder) if self._folder.is_dir() else MemDisk()
+        self._disk: Disk = ReadOnlyDisk(self._folder) if is_dir(self._folder) else MemDisk()
         self._files: OrderedDict[int, File] = OrderedDict()
         self.index: FrozenIndex | None = None
         self.remains: DamagedIndex | None = None  # in its place, once it is condemned
@@ -78,7 +79,7 @@ class Survivor:
         self._start = 1  # the segment from which on a start reads
         self.generations: Generations | None = None  # if their number ever changed
         try:
-            if self.index_path.exists():
+            if exists(self.index_path):
                 self.index = FrozenIndex(self.index_path)
                 self._look_at(self.index)
             else:
@@ -173,7 +174,7 @@ class Survivor:
     def read(self, generations: Generations, position: int, progress: Progress) -> None:
         """Read what a start would read. Of what was agreed on, only slots from `position` on are of
         interest."""
-        if not self._folder.is_dir():
+        if not is_dir(self._folder):
             self.ignore("it is missing")
             return
         self.batches, self.applied, self.votes = {}, [], []

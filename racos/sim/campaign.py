@@ -18,6 +18,7 @@ from multiprocessing import get_context, parent_process
 from pathlib import Path
 from typing import Any
 
+from racos.paths import exists
 from racos.sim.growing import GrowingWorld
 from racos.sim.options import Options, changed, draw
 from racos.sim.transitions import EXPECTED
@@ -267,7 +268,7 @@ def append_ledger(path: Path, commit: str, settings: str, totals: Totals) -> Non
         result += " (stopped)"
     what = (commit, ranges(totals.seeds), f"{totals.seconds / 60:.1f}", settings or "swarm")
     line = "\t".join((*what, f"{totals.messages}", _listed(totals.shapes), result)) + "\n"
-    fresh = not path.exists()
+    fresh = not exists(path)
     with path.open("a", encoding="utf-8") as file:
         file.write((LEDGER_HEAD if fresh else "") + line)
 

@@ -23,6 +23,7 @@ from racos.mvcc.command import Command, Recode, unsigned
 from racos.mvcc.members.commands import MemberCommand
 from racos.node.driver import Driver
 from racos.node.requests import batch_codec as batches
+from racos.paths import is_dir
 from racos.sim.administrator import Administrator
 from racos.sim.archivists import Archivist
 from racos.sim.checks.agreement import Agreement
@@ -157,7 +158,7 @@ class World:
 
     def _open_folder(self) -> Path:
         """For the real indexes, until the run ends."""
-        where = _MEMORY if _MEMORY.is_dir() else None
+        where = _MEMORY if is_dir(_MEMORY) else None
         return Path(self._files.enter_context(TemporaryDirectory(prefix="racos-sim-", dir=where)))
 
     def run(self) -> Outcomes:

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, Protocol
 
 from racos import syscalls
 from racos.buffers import Buffer, unwritten
+from racos.paths import exists, is_dir
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
 from racos.storage.release import Releaser
@@ -117,8 +118,8 @@ class OsDisk:
         self._directory = Path(directory)
         self._direct = DirectWriter()
         self._releaser = Releaser()
-        if not self._directory.is_dir():
-            above = list(takewhile(lambda each: not each.exists(), self._directory.parents))
+        if not is_dir(self._directory):
+            above = list(takewhile(lambda each: not exists(each), self._directory.parents))
             self._directory.mkdir(mode=0o700, parents=True)
             for made in (self._directory, *above):
                 _sync_directory(made.parent)

@@ -12,6 +12,7 @@ from pathlib import Path
 from rocksdict import AccessType
 
 from racos.errors import ShelfError
+from racos.paths import exists, is_file, matching
 from racos.storage.ballast import NO_SPACE
 from racos.storage.index import (
     DAMAGED,
@@ -42,7 +43,7 @@ class FrozenIndex:
         room for temporary files, which says nothing about it."""
         self.directory = directory
         damaged = directory / DAMAGED
-        if self._IS_STRICT and damaged.exists():
+        if self._IS_STRICT and exists(damaged):
             raise ShelfError(f"{damaged}: a node found damage in it while it ran")
         options = index_options()
         options.set_paranoid_checks(self._IS_STRICT)
@@ -117,7 +118,7 @@ class DamagedIndex(FrozenIndex):
     def names(self) -> Iterator[bytes]:
         """Keys to ask for: in no order, some more than once, and some that are not there."""
         yield from self._ahead
-        for path in sorted(self.directory.glob("*.sst")):
+        for path in matching(self.directory, "*.sst"):
             yield from table_keys(path)
 
     def is_readable(self, start: bytes, end: bytes) -> bool:
@@ -131,7 +132,7 @@ class DamagedIndex(FrozenIndex):
     def _link(self) -> None:
         """CURRENT only names the list of files, and can be done without."""
         super()._link()
-        manifests = list(self.directory.glob("MANIFEST-*"))
+        manifests = matching(self.directory, "MANIFEST-*")
         if len(manifests) == 1:
             current = self._links / "CURRENT"
             current.unlink(missing_ok=True)  # a link: the original would be written to
@@ -144,7 +145,7 @@ def thaw(directory: Path, target: Path) -> None:
     for path in directory.iterdir():
         if path.suffix in _NEVER_CHANGED:
             (target / path.name).symlink_to(path.absolute())
-        elif path.is_file():
+        elif is_file(path):
             _copy(path, target)
 
 

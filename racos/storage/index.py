@@ -44,6 +44,7 @@ from rocksdict import (
 
 from racos.errors import ShelfClosed, ShelfError, ShelfFull
 from racos.histogram import Histogram
+from racos.paths import exists, matching
 from racos.storage import descriptors, merging
 from racos.storage.longstep import (
     COPIES,
@@ -650,12 +651,12 @@ def _lacks_space(error: Exception) -> bool:
 
 def _open(directory: Path, memtable_bytes: int) -> Rdict:
     damaged = directory / DAMAGED
-    if damaged.exists():
+    if exists(damaged):
         note = damaged.read_text("utf-8", "replace").strip()
         raise ShelfError(note or f"{directory}: index is damaged")
     # RocksDB would begin anew, and delete the files that it finds.
     current = directory / "CURRENT"
-    if not current.exists() and any(directory.glob("*.sst")):
+    if not exists(current) and any(matching(directory, "*.sst")):
         raise ShelfError(f"{directory}: index cannot be opened: {current}: {_GONE}")
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)

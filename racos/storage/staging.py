@@ -9,6 +9,7 @@ One whose files RocksDB might wrongly delete has links to them in `index.kept` d
 from contextlib import suppress
 from pathlib import Path
 
+from racos.paths import exists
 from racos.storage.disk import OsDisk
 from racos.storage.index import MEMTABLE_BYTES, Index, erase
 
@@ -22,11 +23,11 @@ INDEX_FOLDERS = tuple(INDEX_FOLDER + end for end in ("", ".new", ".old", ".unusa
 def index_path(data_dir: Path) -> Path:
     """Where the index is that a start would open, once it has seen to what a crash interrupted."""
     path, new, old, unusable, _ = (data_dir / name for name in INDEX_FOLDERS)
-    if unusable.exists():
+    if exists(unusable):
         return unusable
-    if path.exists() or not old.exists():
+    if exists(path) or not exists(old):
         return path
-    return new if new.exists() else old
+    return new if exists(new) else old
 
 
 class IndexPlace:
@@ -45,8 +46,8 @@ class IndexPlace:
 
     def settle(self) -> None:
         """Finish, or undo, what a crash interrupted. Call it before the index is opened."""
-        if self._old.exists() and not self.path.exists():
-            (self._new if self._new.exists() else self._old).rename(self.path)
+        if exists(self._old) and not exists(self.path):
+            (self._new if exists(self._new) else self._old).rename(self.path)
             self._sync()
         erase(self._new)
         erase(self._old)
@@ -54,19 +55,19 @@ class IndexPlace:
     def shelve(self) -> None:
         """Make way for an index that is rebuilt. This one is kept until that has worked: it may
         have a state that the log never had."""
-        if self.path.exists():
+        if exists(self.path):
             self.path.rename(self._unusable)
             self._sync()
 
     def unshelve(self) -> None:
         """Put that one back, if there is one; what was rebuilt so far goes."""
-        if self._unusable.exists():
+        if exists(self._unusable):
             erase(self.path)
             self._unusable.rename(self.path)
             self._sync()
 
     def discard_shelved(self) -> None:
-        if self._unusable.exists():
+        if exists(self._unusable):
             self._unusable.rename(self._old)  # in one step: a part of it must not be put back
             self._sync()
             erase(self._old)

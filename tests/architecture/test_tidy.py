@@ -86,6 +86,16 @@ def missing_names(tree):
                     yield f"{module}.{name}"
 
 
+def hidden_errors(tree, names=("exists", "is_dir", "is_file")):
+    """Lines that ask a `Path` in a way that takes a failing disk for a missing file."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Call(ast.Attribute(ast.Attribute(ast.Name("os"), "path"))):
+                pass  # who asks so has chosen it
+            case ast.Call(ast.Attribute(_, name)) if name in names:
+                yield node.lineno
+
+
 def forbidden_words(text: str) -> Iterator[str]:
     for number, line in enumerate(text.splitlines(), start=1):
         for what, pattern in FORBIDDEN.items():
@@ -99,7 +109,10 @@ def test_code_is_tidy(path: Path) -> None:
     tree = ast.parse(source)
     assert list(long_functions(tree)) == []
     assert list(swallowing_handlers(source)) == []
+    if path.is_relative_to(ROOT / "racos"):
+        assert list(hidden_errors(tree, ("glob", "rglob"))) == [], "see racos/paths.py"
     if path in PRODUCT and source:
+        assert list(hidden_errors(tree)) == [], "see racos/paths.py"
         assert list(missing_names(tree)) == [], "see racos/syscalls.py"
         assert ast.get_docstring(tree), "a module says its purpose first"
 
@@ -150,6 +163,9 @@ class TestTheChecksThemselves:
     def test_a_missing_name_is_found(self) -> None:
         tree = ast.parse("import os\nos.read, os.nothing, signal.nothing")
         assert list(missing_names(tree)) == ["os.nothing"]
+
+    def test_a_question_that_hides_errors_is_found(self) -> None:
+        assert list(hidden_errors(ast.parse("exists(a)\n(a / b).exists()"))) == [2]
 
     def test_raising_again_is_not_swallowing(self) -> None:
         source = "try:\n    f()\nexcept BaseException:\n    g()\n    raise\n"

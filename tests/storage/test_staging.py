@@ -1,5 +1,7 @@
 """Another index takes the place of the present one, whenever the power goes."""
 
+import errno
+import os
 import shutil
 from pathlib import Path
 
@@ -66,3 +68,36 @@ def test_staging_again_begins_anew(tmp_path: Path) -> None:
     index = where.stage()
     assert index.get(b"k") is None
     index.close()
+
+
+def failing_for(monkeypatch, call, name):
+    usual = getattr(os, call)
+
+    def failing(path, *more, **named):
+        if str(path).endswith(name):
+            raise OSError(errno.EIO, os.strerror(errno.EIO), str(path))
+        return usual(path, *more, **named)
+
+    monkeypatch.setattr(os, call, failing)
+
+
+@pytest.mark.parametrize("name", ["index.old", "index.new"])
+def test_a_failing_disk_does_not_make_an_index_a_leftover(tmp_path, monkeypatch, name):
+    filled(tmp_path).path.rename(tmp_path / "index.old")
+    with monkeypatch.context() as disk:
+        failing_for(disk, "stat", name)
+        with pytest.raises(OSError, match=name):
+            place(tmp_path).settle()
+    assert word(tmp_path) == b"new"
+
+
+def test_nor_does_it_hide_the_files_of_one_that_has_lost_its_head(tmp_path, monkeypatch):
+    where = filled(tmp_path)
+    (where.path / "CURRENT").unlink()
+    before = sorted(os.listdir(where.path))
+    with monkeypatch.context() as disk:
+        for call in ("listdir", "scandir"):
+            failing_for(disk, call, ("index", "index/"))
+        with pytest.raises(OSError, match="Input/output error"):
+            where.open()
+    assert sorted(os.listdir(where.path)) == before

@@ -21,6 +21,7 @@ from racos.node.disk.free_space import Room, Sizes
 from racos.node.disk.inspection import Inspection
 from racos.node.settings.config import NodeConfig
 from racos.node.settings.identity import Identity
+from racos.paths import exists, is_dir, matching
 from racos.storage.ballast import BALLAST_NAME, Ballast
 from racos.storage.copy_mark import COPY_MARK_NAME, OldCopy, is_marked_copy, mark_copy
 from racos.storage.disk import Disk, DiskSpace, OsDisk, ReadOnlyDisk
@@ -76,7 +77,7 @@ class DataDir:
         """Before an identity is written in the place of a lost one: flags would not count after
         that. IdentityError if the log is not of that member."""
         identity, folder = self._path / IDENTITY_NAME, self._path / LOG_FOLDER
-        if identity.exists() or not folder.is_dir():
+        if exists(identity) or not is_dir(folder):
             return
         header = first_header(ReadOnlyDisk(folder))
         if header and self._ids != {"member_id": header.member_id, "cluster_id": header.cluster_id}:
@@ -161,7 +162,7 @@ class DataDir:
                 "aside, and there are no others to recover from: put it back, or begin anew in "
                 "another directory"
             )
-        if self.place.path.exists():
+        if exists(self.place.path):
             raise Damaged(f"{folder}: the log is gone, its index is here")
 
     def mend(self, error: Exception) -> None:
@@ -213,7 +214,7 @@ class DataDir:
             return False
         if isinstance(error, ShelfTorn):
             return True
-        return (self.place.path / DAMAGED).exists() or means_damage(error)
+        return exists(self.place.path / DAMAGED) or means_damage(error)
 
     def close(self) -> None:
         self.close_index()
@@ -273,7 +274,7 @@ def _tell_if_elsewhere(folder: Path) -> None:
 
 def aside(path: Path) -> list[Path]:
     """What was put aside in a data directory, in order."""
-    found = [each for each in path.glob(f"{ASIDE}*") if _number(each) > 0]
+    found = [each for each in matching(path, f"{ASIDE}*") if _number(each) > 0]
     return sorted(found, key=_number)
 
 
@@ -286,7 +287,7 @@ def set_aside(path: Path, why: str) -> Path:
     """Move log and index out of the way, because of `why`; where they are now. LogError if there is
     nothing to move, too much was moved before, or one of them is a mount point.
     """
-    if not (path / LOG_FOLDER).exists() and not (path / INDEX_FOLDER).exists():
+    if not exists(path / LOG_FOLDER) and not exists(path / INDEX_FOLDER):
         raise LogError(f"{why}; {path} has neither a log nor an index")
     there = aside(path)
     if len(there) >= ASIDE_MAX:
@@ -294,7 +295,7 @@ def set_aside(path: Path, why: str) -> Path:
     place = path / f"{ASIDE}{_number(there[-1]) + 1 if there else 1}"
     place.mkdir(mode=0o700)
     # The log last: as long as it is there, a start finds the damage again.
-    names = [name for name in (*INDEX_FOLDERS, LOG_FOLDER) if (path / name).exists()]
+    names = [name for name in (*INDEX_FOLDERS, LOG_FOLDER) if exists(path / name)]
     with suppress(OSError):  # what cannot be read goes, too
         if LOG_FOLDER in names and not _has_log(path / LOG_FOLDER):
             names.remove(LOG_FOLDER)  # it may be a new disk

@@ -28,6 +28,7 @@ from racos.node.log import entries, records
 from racos.node.log.checkpoint import read_applied, read_configs
 from racos.node.log.retention import read_start
 from racos.node.requests import batch_codec
+from racos.paths import exists, is_dir, is_file
 from racos.storage.disk import File, ReadOnlyDisk
 from racos.storage.frozen import FrozenIndex
 from racos.storage.identity import DirectoryLock, Identity, IdentityError, read_identity
@@ -72,7 +73,7 @@ def fsck(
     """Check a data directory. `tell` gets each finding, `progress` what is being looked at and how
     much of it was and is to be (0: not known). NotChecked, if it is none, or is in use.
     """
-    if not (directory / LOG_FOLDER).is_dir():
+    if not is_dir(directory / LOG_FOLDER):
         raise NotChecked(f"{directory}: not the data directory of a node (it has no {LOG_FOLDER}/)")
     with ExitStack() as stack:
         try:
@@ -102,7 +103,7 @@ class _Check:
         self._fragments = self._entries = 0
         self._bytes = 0
         self._bytes_all = sum(
-            path.stat().st_size for path in (directory / LOG_FOLDER).iterdir() if path.is_file()
+            path.stat().st_size for path in (directory / LOG_FOLDER).iterdir() if is_file(path)
         )
         self._state = Reading()
         self._references: Counter[int] = Counter()  # position -> versions that refer to it
@@ -210,7 +211,7 @@ class _Check:
     def _open_index(self, owner: Identity | None) -> tuple[FrozenIndex | None, str | None]:
         """The index, or what is wrong with it; neither, if there is none."""
         path = index_path(self._directory)
-        if not path.exists():
+        if not exists(path):
             return None, None
         try:
             index = FrozenIndex(path)

@@ -18,6 +18,7 @@ from pathlib import Path
 from threading import Thread
 
 from racos.node.settings.logs import Rotation
+from racos.paths import exists
 
 __all__ = ["PlainFile", "RotatingFile"]
 
@@ -88,7 +89,7 @@ class RotatingFile(_Troubled, BaseRotatingHandler):
         while True:
             time = f"{moment.strftime(_TIME)}{moment.microsecond // 1000:03}"
             path = self._path.with_name(f"{self._path.stem}-{time}{self._path.suffix}")
-            if not path.exists():
+            if not exists(path):
                 return path
             moment += timedelta(milliseconds=1)
 
