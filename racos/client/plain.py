@@ -98,7 +98,7 @@ class Client:
         self._client = async_client.Client(endpoints, tls=tls, user=user, settings=settings)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
-        self._starting = threading.Lock()  # no work begins on a loop that is being stopped
+        self._starting = threading.RLock()  # no work begins on a loop that is being stopped
         self._sources: set[AsyncGenerator[Any]] = set()  # that are being gone through
 
     def __enter__(self) -> Self:
@@ -123,11 +123,11 @@ class Client:
         self._stop(self._client.__aexit__(kind, error, traceback))
 
     def _stop(self, last: Coroutine[Any, Any, None] | None) -> None:
-        assert self._loop is not None
+        loop = self._loop
+        assert loop is not None
         assert self._thread is not None
-        with self._starting:
-            loop, self._loop = self._loop, None
         try:
+            self._exclusively(setattr, self, "_loop", None)
             job = Job(_end(list(self._sources), last))
             loop.call_soon_threadsafe(job.start)
             job.result()
@@ -140,21 +140,35 @@ class Client:
         """Run a coroutine of the async client. Who is interrupted cancels it."""
         job = Job(work)
         try:
-            with self._starting:
-                if self._loop is None:
-                    work.close()
-                    raise RuntimeError("use the client inside of `with`")
-                self._loop.call_soon_threadsafe(job.start)
+            if not self._exclusively(self._schedule, job.start):
+                work.close()
+                raise RuntimeError("use the client inside of `with`")
             return job.result()
         except CancelledError:
             if self._loop is None:
                 raise RuntimeError("the client was closed meanwhile") from None
             raise
         except BaseException:
-            with self._starting:
-                if self._loop is not None:
-                    self._loop.call_soon_threadsafe(job.cancel)
+            self._exclusively(self._schedule, job.cancel)
             raise
+
+    def _schedule(self, step: Callable[[], None]) -> bool:
+        """False if there is no loop, or none any more."""
+        if self._loop is None:
+            return False
+        self._loop.call_soon_threadsafe(step)
+        return True
+
+    def _exclusively[T](self, action: Callable[..., T], *arguments: object) -> T:
+        """Not by `with`: in Python 3.14 an interrupt can leave that lock taken (gh-148874)."""
+        try:
+            self._starting.acquire()
+            return action(*arguments)
+        finally:
+            try:  # noqa: SIM105 (a call of `suppress` could be interrupted)
+                self._starting.release()
+            except RuntimeError:  # interrupted before it was taken
+                pass
 
     # Writes.
 

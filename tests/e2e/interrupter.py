@@ -12,7 +12,8 @@ import gc
 import io
 import signal
 import sys
-from contextlib import redirect_stdout
+import threading
+from contextlib import redirect_stdout, suppress
 from pathlib import Path
 
 import typer
@@ -62,6 +63,9 @@ def outcome(command, words):
         return repr(error)
     finally:
         set_handler(signal.SIGTERM, signal.SIG_DFL)
+        # A run stands for a process, with which this would go: see `Client._exclusively`.
+        with suppress(RuntimeError):
+            threading._active_limbo_lock.release()
 
 
 def main():
