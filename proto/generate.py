@@ -64,7 +64,7 @@ def _run_protoc(
         raise RuntimeError(f"protoc failed with code {code} on proto/{source}")
     for name in names:
         stub = output / target / f"{name}_pb2_grpc.py"
-        if stub.exists() and "class " not in stub.read_text():
+        if with_services and "class " not in stub.read_text():
             stub.unlink()  # a file without services yields an empty module
 
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-_PLACES = (*Path(sys.executable).resolve().parents, *Path(__file__).resolve().parents)
+_PYTHONS = (Path(sys.executable).resolve(), Path(sys.base_prefix, "bin"))  # the last may be a link
+_PLACES = [place for path in (*_PYTHONS, Path(__file__).resolve()) for place in path.parents]
 needs_another_user = pytest.mark.skipif(
     os.geteuid() != 0 or not all(place.stat().st_mode & stat.S_IXOTH for place in _PLACES),
     reason="only root can act for somebody else, who has to reach Python and this clone",
