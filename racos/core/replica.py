@@ -58,6 +58,43 @@ PHASES_AHEAD_MAX = 1000  # a message further ahead in phases than this is not be
 
 
 class Replica:
+    # Python is slow to find an attribute in a `__dict__` of more than 30.
+    __slots__ = (
+        "__dict__",
+        "__weakref__",
+        "_applied",
+        "_beat_at",
+        "_early",
+        "_goal",
+        "_handed_out",
+        "_heard",
+        "_looks",
+        "_noting",
+        "_nulls",
+        "_rejected",
+        "_repeater",
+        "_reservations",
+        "_serves",
+        "_stuck",
+        "agreement",
+        "barrier",
+        "configs",
+        "highest_round",
+        "leases",
+        "me",
+        "notes_often",
+        "now",
+        "outbox",
+        "own",
+        "peers",
+        "quorum",
+        "settings",
+        "stirred",
+        "switch",
+        "vow",
+        "window",
+    )
+
     def __init__(
         self,
         settings: Settings,
