@@ -93,12 +93,13 @@ micro: $(VENV)/.racos-dev
 clean:
 	rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache *.egg-info
 
-# One stamp per set of extras.
+# One stamp per set of extras. The warning is about folders named like a package: ours are those.
 $(VENV)/.racos-%: setup.cfg pyproject.toml .python-version | $(BIN)/pip
 	@$(call is,$(BIN)/python,$(FITS)) || \
 		{ echo "$(VENV) does not have Python $(VERSION): make clean, and try again" >&2; exit 1; }
 	@printf '%s' "installing racos[$*] into $(VENV):"
-	@{ $(BIN)/pip install --disable-pip-version-check --progress-bar off --editable '.[$*]' \
+	@{ PYTHONWARNINGS='ignore:Editable installation' \
+		$(BIN)/pip install --disable-pip-version-check --progress-bar off --editable '.[$*]' \
 		&& touch $@; } | while read -r what name _; do case "$$what $$name" in \
 		Collecting*) printf ' %s' "$${name%%[<>=!~;[]*}";; \
 		"Installing collected") printf '%s' ', and now all of them';; esac; done; echo
