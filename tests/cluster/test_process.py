@@ -51,6 +51,10 @@ def test_a_running_process_can_be_killed(sleeper: Process) -> None:
     assert not sleeper.signal(signal.SIGTERM)
 
 
+def test_it_has_a_session_of_its_own_where_no_ctrl_c_reaches_it(sleeper):
+    assert os.getsid(sleeper.pid) == sleeper.pid
+
+
 def test_a_stopped_process_is_paused(sleeper: Process) -> None:
     sleeper.signal(signal.SIGSTOP)
     os.waitid(os.P_PID, sleeper.pid, os.WSTOPPED)
