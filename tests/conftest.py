@@ -7,6 +7,7 @@ import signal
 import socket
 
 import pytest
+from hypothesis import given, strategies
 
 from cluster.spec import PORTS_VARIABLE, port_range
 from tests import forks
@@ -54,6 +55,9 @@ def pytest_itemcollected(item):
 def pytest_collection_finish():
     """To look through all tests and modules for garbage stops this process for half a second, which
     a test that is a client would take for the cluster's silence."""
+    # At its first use Hypothesis asks the collector who holds its generator, and warns if it finds
+    # nobody. The collector does not look into what is frozen.
+    given(strategies.none())(lambda _: None)()
     gc.collect()
     gc.freeze()
 
