@@ -8,6 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from enum import Enum
 from pathlib import Path
+from typing import NamedTuple
 
 from racos.paths import exists
 from racos.syscalls import pidfd_open, pidfd_send_signal
@@ -19,6 +20,12 @@ class State(Enum):
     RUNNING = "running"
     PAUSED = "paused"
     GONE = "gone"
+
+
+class _Stat(NamedTuple):
+    letter: str  # the state of the first thread
+    threads: int
+    start_ticks: int
 
 
 class Process:
@@ -47,17 +54,17 @@ class Process:
         pid = _spawn(words, log, environ)
         stat = _stat(pid)
         assert stat is not None, "a child stays in /proc until it is waited for"
-        return cls(pid, stat[1], log_start)
+        return cls(pid, stat.start_ticks, log_start)
 
     def state(self) -> State:
         stat = _stat(self.pid)
-        if self.exit_code is not None or stat is None or stat[1] != self.start_ticks:
+        if self.exit_code is not None or stat is None or stat.start_ticks != self.start_ticks:
             return State.GONE
-        letter = stat[0]
-        if letter in "ZX":
+        # While another thread is left, say in a sync, there is no exit code, and locks are held.
+        if stat.letter in "ZX" and stat.threads <= 1:
             self._reap()
             return State.GONE
-        return State.PAUSED if letter in "Tt" else State.RUNNING
+        return State.PAUSED if stat.letter in "Tt" else State.RUNNING
 
     def signal(self, number: signal.Signals) -> bool:
         """Sends a signal; False if the process is gone."""
@@ -127,12 +134,12 @@ def _spawn(words: list[str], log: Path, environ: Mapping[str, str]) -> int:
     return child.pid
 
 
-def _stat(pid: int) -> tuple[str, int] | None:
-    """(state letter, start time in ticks) of a process; None if there is none."""
+def _stat(pid: int) -> _Stat | None:
+    """None if there is no such process."""
     try:
         text = Path(f"/proc/{pid}/stat").read_text(errors="replace")
     except FileNotFoundError, ProcessLookupError:
         return None
     # The program's name stands in brackets and may hold anything; the fields come after the last.
     letter, *rest = text.rpartition(")")[2].split()
-    return letter, int(rest[18])
+    return _Stat(letter, int(rest[16]), int(rest[18]))

@@ -81,7 +81,7 @@ class Forked(Process):
             environ=dict(environ),
             delay=_RESTART_SECONDS if log_start else 0,
         )
-        forked = cls(pid, process._stat(pid)[1], log_start)
+        forked = cls(pid, process._stat(pid).start_ticks, log_start)
         forked._server = server
         return forked
 

@@ -39,6 +39,8 @@ def upon(monkeypatch, tmp_path):
 
 def crash(cluster):
     name = cluster.names[-1]
+    cluster.pause(name)  # or it could log another line
+    os.waitid(os.P_PID, cluster.pid(name), os.WSTOPPED)
     with cluster.log_path(name).open("a") as log:
         log.write("out of [memory]\n")
     os.kill(cluster.pid(name), signal.SIGKILL)

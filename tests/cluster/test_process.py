@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -49,6 +50,29 @@ def test_a_running_process_can_be_killed(sleeper: Process) -> None:
     assert sleeper.state() is State.GONE
     assert sleeper.exit_code == -signal.SIGKILL
     assert not sleeper.signal(signal.SIGTERM)
+
+
+LAST_THREAD = """
+import ctypes, threading, time
+threading.Thread(target=time.sleep, args=(60,)).start()
+ctypes.CDLL(None).pthread_exit(None)
+"""
+
+
+def test_a_process_is_there_until_its_last_thread_has_ended(log):
+    """A killed node's thread may be in a sync for long. Until then the node has its locks."""
+    process = start([sys.executable, "-I", "-S", "-c", LAST_THREAD], log)
+    try:
+        deadline = time.monotonic() + WAIT
+        while "(zombie)" not in Path(f"/proc/{process.pid}/status").read_text():
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+        assert process.state() is State.RUNNING
+        assert not process.wait(0)
+    finally:
+        os.kill(process.pid, signal.SIGKILL)
+    assert process.wait(WAIT)
+    assert (process.state(), process.exit_code) == (State.GONE, -signal.SIGKILL)
 
 
 def test_it_has_a_session_of_its_own_where_no_ctrl_c_reaches_it(sleeper):
