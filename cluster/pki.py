@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from racos.paths import exists
+from racos.paths import exists, matching
 from racos.tls.client import CACERT, CERT, KEY
 
 from .spec import ClusterError
@@ -49,7 +49,7 @@ def members_in(directory: Path) -> list[str]:
     """The names of the members whose certificates are there."""
     from racos.tls.authority import is_of_a_member
 
-    return sorted(path.stem for path in directory.glob("*.crt") if is_of_a_member(path))
+    return sorted(path.stem for path in matching(directory, "*.crt") if is_of_a_member(path))
 
 
 def exports(directory: Path, client: str) -> list[str]:
