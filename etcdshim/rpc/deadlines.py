@@ -55,7 +55,7 @@ class Overseer:
         self._patient.add(call)
 
     def _begin(self) -> asyncio.AbstractEventLoop:
-        """The first call is here. To ask for the running loop takes a system call (Python 3.11)."""
+        """The first call is here, and so a loop in which to look at those that wait long."""
         self._loop = asyncio.get_running_loop()
         self._loop.call_later(_REVISIT, self._revisit, self._loop)
         return self._loop
