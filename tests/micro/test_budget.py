@@ -54,6 +54,15 @@ def count(directory: Path, batch: int, value: bytes = b"v" * 256, *, frames=Rig.
     return asyncio.run(run())
 
 
+async def test_driver_and_replica_keep_their_attributes_where_python_finds_them_fast(tmp_path):
+    rig = Rig(tmp_path)
+    await rig.serve(rig.put([b"key"], b"value"), 1)
+    rig.close()
+    for each in (rig.drivers[0], rig.drivers[0].replica):
+        assert len(vars(each)) < 30, f"name more of {type(each).__name__}'s in its __slots__"
+        assert [name for name in each.__slots__ if not hasattr(each, name)] == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", [1, 30])
 def test_a_put_makes_no_more_calls_than_its_budget_says(tmp_path: Path, batch: int) -> None:
