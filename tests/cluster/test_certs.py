@@ -1,5 +1,7 @@
 """`racos certs`: what it writes, says, and leaves alone."""
 
+import errno
+import os
 import shlex
 import ssl
 from pathlib import Path
@@ -36,6 +38,24 @@ def test_members_clients_and_their_authority(
     assert len(context.get_ca_certs()) == 1
     for name in ("n1", "n2", "root"):
         ClientTls(f"{where}/ca.crt", f"{where}/{name}.crt", f"{where}/{name}.key").context()
+
+
+def test_no_flags_are_told_if_the_folder_cannot_be_listed(capsys, tmp_path, monkeypatch):
+    """They would lack the names of the members, and so let any client in as one."""
+
+    def failing(path):
+        raise OSError(errno.EIO, os.strerror(errno.EIO), str(path))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "listdir", failing)
+        patch.setattr(os, "scandir", failing)
+        code = run(["certs", str(tmp_path), "--member=n1=10.0.0.1"])
+    captured = capsys.readouterr()
+    assert code == 1
+    assert "racos serve" not in captured.out
+    (line,) = captured.err.splitlines()
+    assert str(tmp_path) in line
+    assert "Input/output error" in line
 
 
 def test_nothing_is_overwritten_unless_told(
