@@ -4,13 +4,13 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from cluster.process import Process, State
+from tests.mqtt.processes import wait_until
 
 pytestmark = pytest.mark.process
 
@@ -63,10 +63,8 @@ def test_a_process_is_there_until_its_last_thread_has_ended(log):
     """A killed node's thread may be in a sync for long. Until then the node has its locks."""
     process = start([sys.executable, "-I", "-S", "-c", LAST_THREAD], log)
     try:
-        deadline = time.monotonic() + WAIT
-        while "(zombie)" not in Path(f"/proc/{process.pid}/status").read_text():
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        status = Path(f"/proc/{process.pid}/status")
+        wait_until(lambda: "(zombie)" in status.read_text(), "the first thread's end", WAIT)
         assert process.state() is State.RUNNING
         assert not process.wait(0)
     finally:
