@@ -22,6 +22,7 @@ __all__ = [
     "pidfd_send_signal",
     "preadv",
     "pwritev",
+    "syscall",
 ]
 
 RWF_DSYNC: Final = 2
@@ -58,7 +59,7 @@ def _of_libc(names: str, result: type, *parameters: type) -> Callable[..., int]:
 _preadv2 = _of_libc("preadv64v2 preadv2", *_VECTOR_CALL)
 _pwritev2 = _of_libc("pwritev64v2 pwritev2", *_VECTOR_CALL)
 _memfd_create = _of_libc("memfd_create", c_int, c_char_p, c_uint)
-_syscall = _of_libc("syscall", c_long, c_long, c_long, c_long, c_long, c_long)
+syscall = _of_libc("syscall", c_long, *[c_long] * 6)  # its number, and five arguments
 
 
 def _preadv(fd: int, buffers: Sequence[bytearray], offset: int, flags: int, /) -> int:
@@ -90,8 +91,8 @@ def memfd_create(name: str) -> int:
 
 def pidfd_open(pid: int) -> int:
     """A descriptor that stays with this very process, and is readable once that has ended."""
-    return _syscall(_PIDFD_OPEN, pid, 0, 0, 0)
+    return syscall(_PIDFD_OPEN, pid, 0, 0, 0, 0)
 
 
 def pidfd_send_signal(descriptor: int, number: int) -> None:
-    _syscall(_PIDFD_SEND_SIGNAL, descriptor, number, 0, 0)
+    syscall(_PIDFD_SEND_SIGNAL, descriptor, number, 0, 0, 0)

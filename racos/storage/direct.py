@@ -19,7 +19,14 @@ from contextlib import suppress
 from racos.buffers import Buffer
 from racos.storage.buffers import write_all
 
-__all__ = ["BLOCK_BYTES", "DIRECT_BYTES_MIN", "DirectWriter", "are_short"]
+__all__ = [
+    "BLOCK_BYTES",
+    "DIRECT_BYTES_MIN",
+    "DirectWriter",
+    "are_short",
+    "in_huge_pages",
+    "open_direct",
+]
 
 DIRECT_BYTES_MIN = 128 << 10  # below it gains nothing, and what is in the cache is read quicker
 # Blobs are read back one by one. For such a one, asking the disk costs far more than its way
@@ -53,15 +60,9 @@ class DirectWriter:
         False if this file cannot be written so; then write all of it in the usual way. OSError if
         the disk fails.
         """
-        if not _FLAG:
+        direct = open_direct(fd)
+        if direct is None:
             return False
-        try:
-            # Of its own for each time: a file that is read later should not keep two open.
-            direct = os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | _FLAG | os.O_CLOEXEC)
-        except OSError as error:
-            if error.errno in _NOT_HERE:
-                return False
-            raise
         try:
             with self._lock:
                 return self._write(fd, direct, buffers, offset)
@@ -70,7 +71,7 @@ class DirectWriter:
 
     def _write(self, fd: int, direct: int, buffers: Sequence[Buffer], offset: int) -> bool:
         if self._memory is None:
-            self._memory = _in_huge_pages(_PIECE_BYTES)
+            self._memory = in_huge_pages(_PIECE_BYTES)
         memory = self._memory
         parts = deque(memoryview(buffer) for buffer in buffers)
         end = offset + sum(map(len, buffers))
@@ -89,7 +90,20 @@ class DirectWriter:
         return True
 
 
-def _in_huge_pages(size: int) -> memoryview:
+def open_direct(fd: int) -> int | None:
+    """Another descriptor of that file, for such writes; None if it has none. Close it behind each
+    write: a file that is read later should not keep two open."""
+    if not _FLAG:
+        return None
+    try:
+        return os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | _FLAG | os.O_CLOEXEC)
+    except OSError as error:
+        if error.errno in _NOT_HERE:
+            return None
+        raise
+
+
+def in_huge_pages(size: int) -> memoryview:
     """Memory that is in one piece for the device, too, if the kernel has such. Of small pages each
     is a part of the request, and a virtual disk took twice as long for them."""
     memory = mmap.mmap(-1, size + _HUGE_PAGE_BYTES, flags=mmap.MAP_PRIVATE)

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, Protocol
 from racos import syscalls
 from racos.buffers import Buffer, unwritten
 from racos.paths import exists, is_dir
+from racos.storage.aio import WRITE_BYTES_MAX, Aio
 from racos.storage.buffers import VECTOR_MAX, end_of, rest_of, write_all
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, DirectWriter, are_short
 from racos.storage.release import Releaser
@@ -244,9 +245,7 @@ class OsFile:
         # The usual case is one call that writes and syncs: each return from the kernel has to wait
         # for the GIL again, so a second call can cost more than the sync itself.
         wanted = sum(map(len, buffers))
-        (place, block), self._last_block = self._last_block, _NO_BLOCK
-        if place != offset - offset % BLOCK_BYTES:
-            block = b""
+        place, block = self._take_block(offset)
         if wanted >= DIRECT_BYTES_MIN and self._write_direct(buffers, offset, block):
             os.fdatasync(self._fd)
             return
@@ -261,6 +260,24 @@ class OsFile:
         write_all(self._fd, buffers, offset)
         os.fdatasync(self._fd)
 
+    def begin_write_sync(self, buffers: Sequence[Buffer], offset: int, aio: Aio) -> bool:
+        """As `write_sync`, but what they cover is durable only when `aio` has finished. False, and
+        nothing is done, if that is no way for these. Raises what `aio` does."""
+        end = offset + sum(map(len, buffers))
+        is_direct = end - offset >= DIRECT_BYTES_MIN and not are_short(buffers)
+        if end - offset > WRITE_BYTES_MAX - BLOCK_BYTES or (is_direct and end % BLOCK_BYTES):
+            return False
+        place, block = self._take_block(offset)
+        if is_direct:
+            aio.write(self._fd, [self._head(offset, block), *buffers], place)
+            self._last_block = end - BLOCK_BYTES, end_of(buffers, BLOCK_BYTES)
+            return True
+        if block:
+            write_all(self._fd, [block], place)
+        write_all(self._fd, buffers, offset)
+        aio.sync(self._fd)
+        return True
+
     def truncate(self, size: int) -> None:
         self._last_block = _NO_BLOCK
         os.ftruncate(self._fd, size)
@@ -274,13 +291,23 @@ class OsFile:
     def close(self) -> None:
         os.close(self._fd)
 
+    def _take_block(self, offset: int) -> tuple[int, bytes]:
+        """Where the block begins in which a write does, and its bytes if they are kept here."""
+        (place, block), self._last_block = self._last_block, _NO_BLOCK
+        begin = offset - offset % BLOCK_BYTES
+        return begin, block if place == begin else b""
+
+    def _head(self, offset: int, block: bytes) -> bytes:
+        """What that block has before `offset`."""
+        before = offset % BLOCK_BYTES
+        return block[:before] or self.read(offset - before, before).ljust(before, b"\0")
+
     def _write_direct(self, buffers: Sequence[Buffer], offset: int, block: bytes) -> bool:
         """From the beginning of the block at `offset`, which holds `block` if that is not empty."""
         if self._direct is None or are_short(buffers):
             return False
-        before = offset % BLOCK_BYTES
-        head = block[:before] or self.read(offset - before, before).ljust(before, b"\0")
-        if not self._direct.write(self._fd, [head, *buffers], offset - before):
+        head = self._head(offset, block)
+        if not self._direct.write(self._fd, [head, *buffers], offset - len(head)):
             return False
         end = offset + sum(map(len, buffers))
         if not end % BLOCK_BYTES:

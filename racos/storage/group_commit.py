@@ -9,9 +9,10 @@ from contextlib import suppress
 from functools import partial
 
 from racos.buffers import Buffer
+from racos.storage.aio import Aio
 from racos.storage.ballast import Ballast, insist
 from racos.storage.direct import BLOCK_BYTES, DIRECT_BYTES_MIN, are_short
-from racos.storage.disk import Disk, File
+from racos.storage.disk import NO_SPACE, Disk, File, OsFile
 from racos.storage.record import SegmentHeader
 from racos.storage.removed import Removed, write_removed
 from racos.storage.segment import create_segment, segment_name
@@ -107,6 +108,38 @@ class GroupCommit:
             self.ran = True
         finally:
             self.has_ended = True
+
+    def begin(self, aio: Aio) -> bool:
+        """In the place of `run`: leave the waiting to the kernel, and `finish` when that has ended.
+
+        OSError is final. If either of the two says False, or raises Refused, `run` is to do it all.
+        """
+        if len(self._writes) != 1 or self._going or not isinstance(self.file, OsFile):
+            return False
+        (write,) = self._writes
+        if write.creates or write.size <= AHEAD_BYTES:  # `run` would not write the zeros again
+            return False
+        try:
+            return self.file.begin_write_sync(self._buffers(write), write.offset, aio)
+        except OSError as error:
+            self._end_unless_full(error)
+            return False
+
+    def finish(self, aio: Aio) -> bool:
+        """Whether what was begun is durable now."""
+        try:
+            aio.finish()
+        except OSError as error:
+            self._end_unless_full(error)
+            return False
+        self.ran = self.has_ended = True
+        return True
+
+    def _end_unless_full(self, error: OSError) -> None:
+        """To write everything anew is safe for want of space: see `insist`."""
+        if error.errno not in NO_SPACE:
+            self.has_ended = True
+            raise error
 
     def _create(self, header: SegmentHeader) -> None:
         # All of the segment before is durable here; replay takes that for granted.
