@@ -27,9 +27,6 @@ class Work:
         self.error = error
         self.thread: threading.Thread | None = None
 
-    def begin(self, _aio) -> bool:
-        return False
-
     def run(self) -> None:
         self.thread = threading.current_thread()
         if self.seconds:

@@ -107,6 +107,7 @@ def kernel(tmp_path, monkeypatch):
 async def writer(tmp_path, monkeypatch):
     for name in ("IN_PLACE_SECONDS_MAX", "SLOW_SYNC_SECONDS", "STILL_SLOW_SECONDS"):
         monkeypatch.setattr(flusher_module, name, 60.0)  # any disk passes for a quick one
+    monkeypatch.setattr(flusher_module, "MANY", 1)
     made, run = Writer(tmp_path / "log"), GroupCommit.run
 
     def counted(commit):
@@ -143,9 +144,18 @@ async def test_commits_of_all_kinds_follow_each_other_through_segments(writer, k
     writer.check()
 
 
-async def test_small_commits_ask_nothing_of_it(writer, monkeypatch):
-    monkeypatch.setattr(flusher_module, "Aio", lambda: pytest.fail("it slows a process's end"))
-    await writer.write([100])
+@pytest.mark.parametrize(("seconds", "wanted"), [(600.0, 2), (0.0, 0)], ids=["often", "seldom"])
+async def test_it_begins_only_when_large_commits_are_many(
+    writer, kernel, monkeypatch, seconds, wanted
+):
+    monkeypatch.setattr(flusher_module, "MANY", 3)
+    monkeypatch.setattr(flusher_module, "MANY_SECONDS", seconds)
+    writer.flusher.close()
+    put = writer.ended.put_nowait
+    writer.flusher = LogFlusher(asyncio.get_running_loop(), put, put)
+    for sizes in ([100], LONG, [100], LONG, LONG, LONG):
+        await writer.write(sizes)
+    assert (len(kernel.requests), writer.in_thread) == (wanted, 4 - wanted)
     writer.check()
 
 

@@ -4,8 +4,8 @@ Handing a commit to a thread and its end back costs two switches, each of which 
 and for a core; on a busy machine with a fast disk that is more than the sync itself. So commits are
 synced in place as long as syncs have lately been quick. All on a slow disk go to the thread,
 which holds no GIL while the kernel works. So do those of a member that is mostly read from: reads
-can be served meanwhile. A large commit on a quick disk is begun here and left to the kernel, where
-that can do it; else it goes to the thread as well.
+can be served meanwhile. Large commits go there too, unless they are many: then each is begun here
+and left to the kernel, where that can do it.
 """
 
 import asyncio
@@ -28,6 +28,10 @@ TRY_AGAIN_SECONDS = 1.0  # after a slow sync, before one is done in place again
 # place would keep the loop from passing over its rounds, and so all members waiting.
 STILL_SLOW_SECONDS = 0.015
 RECENT = 12  # syncs, that all have to be slow for the disk to count as that
+# A process that has left commits to the kernel takes longer to end, and if it is killed the others
+# wait for that. So it begins with it only when so many large ones have come within that time.
+MANY = 20
+MANY_SECONDS = 1.0
 _SMOOTHING = 0.1
 
 
@@ -51,7 +55,7 @@ class LogFlusher:
         self._seconds = 0.0  # for which commits have held the loop, smoothed
         self._slow_until = 0.0
         self._recent = deque([0.0] * RECENT, RECENT)  # seconds; whoever notes `durations` adds
-        # Made for the first large commit: with one, the end of a process takes 30 ms longer.
+        self._large_at: deque[float] = deque(maxlen=MANY)  # the last large commits, until `_aio`
         self._aio: Aio | None = None
         self._has_aio = True  # until it is refused
         self._begun: tuple[GroupCommit, float] | None = None  # what the kernel has, and since when
@@ -69,7 +73,7 @@ class LogFlusher:
             self._queue.put(commit)
         elif commit.size <= IN_PLACE_BYTES_MAX:
             return self._run_in_place(commit)
-        elif self._has_aio:
+        elif self._has_aio and (self._aio is not None or self._are_many()):
             self._begin(commit)
         else:
             self._queue.put(commit)
@@ -115,6 +119,12 @@ class LogFlusher:
 
     def _note_long(self, took: float) -> None:
         self.long_syncs.note(self._loop.time(), took, 2 * self.least_seconds())
+
+    def _are_many(self) -> bool:
+        """With the large commit that comes now."""
+        times = self._large_at
+        times.append(self._loop.time())
+        return len(times) == MANY and times[-1] - times[0] <= MANY_SECONDS
 
     def _begin(self, commit: GroupCommit) -> None:
         begun = time.perf_counter()
