@@ -8,6 +8,7 @@ import random
 import struct
 import threading
 import time
+from contextlib import closing
 
 import pytest
 
@@ -16,6 +17,7 @@ from racos.node.disk.flusher import IN_PLACE_BYTES_MAX, LogFlusher
 from racos.storage import aio
 from racos.storage.disk import OsDisk, OsFile
 from racos.storage.log import GroupCommit
+from racos.storage.segment import segment_name
 from racos.syscalls import syscall
 from tests.storage.test_direct import opened
 from tests.storage.test_log import open_log
@@ -142,6 +144,29 @@ async def test_commits_of_all_kinds_follow_each_other_through_segments(writer, k
     assert writer.log.last_segment > 2
     assert len(kernel.requests) > 30
     writer.check()
+
+
+async def test_a_large_commit_removes_the_segments_that_are_to_go(writer):
+    await writer.write(LONG)
+    writer.log.end_segment()
+    await writer.write(LONG)
+    first = writer.directory / segment_name(1)
+    assert first.exists()
+    writer.log.remove([1])
+    await writer.write(LONG)
+    assert not first.exists()
+
+
+def test_a_write_leaves_what_is_behind_it_and_is_of_whole_blocks_only(tmp_path, kernel):
+    file, _ = opened(tmp_path / "a")
+    file.write_sync([b"o" * (2 << 20)], 0)
+    with closing(file), closing(aio.Aio()) as queue:
+        assert not file.begin_write_sync([b"x" * ((1 << 20) + 1)], 0, queue)
+        assert kernel.requests == []
+        assert file.begin_write_sync([b"n" * (1 << 20)], 0, queue)
+        assert queue.wait(30)
+        queue.finish()
+    assert (tmp_path / "a").read_bytes() == b"n" * (1 << 20) + b"o" * (1 << 20)
 
 
 @pytest.mark.parametrize(("seconds", "wanted"), [(600.0, 2), (0.0, 0)], ids=["often", "seldom"])
