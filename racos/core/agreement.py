@@ -265,7 +265,7 @@ class Agreement:
             self.me,
             absent=self.peers.absent(self.now),
             wait_rest=self._lasts(slot.rest_since, self.pace.rest),
-            wait_cover=self._lasts(slot.cover_since, self._cover_seconds),
+            wait_cover=self._awaits_cover(slot),
         )
         if isinstance(verdict, Need):
             self._wait(slot, verdict)
@@ -282,7 +282,7 @@ class Agreement:
 
     def _maybe_next_phase(self, slot: Slot) -> None:
         bit = coin(self.secret, slot.position, slot.phase)
-        wait_cover = self._lasts(slot.cover_since, self._cover_seconds)
+        wait_cover = self._awaits_cover(slot)
         verdict = next_state(slot, self.quorum, self.me, bit, wait_cover=wait_cover)
         if isinstance(verdict, Need):
             self._wait(slot, verdict)
@@ -293,6 +293,12 @@ class Agreement:
         slot.promised_state = slot.phase
         slot.cover_since = None
         self._say_state(slot, slot.phase, verdict)
+
+    def _awaits_cover(self, slot: Slot) -> bool:
+        """Where it may be given up. Not for an owner that is gone: nobody is waiting for its
+        answer, too few fragments may have got out, and all later writes would be held up."""
+        is_gone = self.peers.suspected(self.now) >> slot.lane & 1
+        return not is_gone and self._lasts(slot.cover_since, self._cover_seconds)
 
     def _lasts(self, since: float | None, limit: float) -> bool:
         return since is None or self.now - since < limit

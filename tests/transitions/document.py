@@ -19,7 +19,7 @@ EXAMPLES: Final = {
     "waits_rest": "coin",
     "waits_cover": "fast_and_slow",
     "votes_1_no_zero": "one_down",
-    "votes_1_majority": "owner_dies_n5",
+    "votes_1_majority": "three_of_five_hold",
     "votes_0": "split_twice",
     "votes_unsure_split": "coin",
     "votes_unsure_cover": "cover_given_up",
