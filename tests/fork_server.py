@@ -11,6 +11,7 @@ import sys
 import time
 
 from cluster.leash import end_with
+from racos import compiled
 
 
 def serve() -> dict:
@@ -45,6 +46,7 @@ def become(node: dict, parent: int) -> None:
 
 if __name__ == "__main__":
     gc.disable()
+    compiled.use(os.environ)
     import etcdshim.server  # noqa: F401
 
     gc.freeze()

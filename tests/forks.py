@@ -16,6 +16,7 @@ from typing import ClassVar
 
 from cluster import process, supervisor
 from cluster.process import Process
+from racos import compiled
 
 _MODULES = ("cluster.cli", "tests.robustness.faulty_node")
 _SERVERS = 7
@@ -25,7 +26,8 @@ _END_SECONDS = 10.0
 
 def _read_at_start(environ: Mapping[str, str]) -> dict[str, str]:
     """The variables on which it depends what is imported, and how."""
-    return {name: text for name, text in environ.items() if name.startswith(("PYTHON", "LD_"))}
+    names = ("PYTHON", "LD_", compiled.VARIABLE)
+    return {name: text for name, text in environ.items() if name.startswith(names)}
 
 
 _ENVIRON = supervisor._environ()
