@@ -30,14 +30,12 @@ unexport PYTHONDONTWRITEBYTECODE
 # Likewise, and it would hide from tests what a command has forgotten to flush.
 unexport PYTHONUNBUFFERED
 
-.PHONY: help up down compile test test-compiled programs soak coverage lint format bench micro clean
+.PHONY: help up down test programs soak coverage lint format bench micro clean
 
 help:
 	@echo "make up      start $(or $(NODES),3) nodes on this machine and show them at work, or what is in $(DATA)"
 	@echo "make down    stop them; the data stays in $(DATA)"
-	@echo "make compile  machine code for the members' write path; takes a C compiler, and minutes"
 	@echo "make test    run all tests"
-	@echo "make test-compiled  those that start servers, with compiled ones"
 	@echo "make programs  install Kubernetes and others, which some tests need, with micromamba"
 	@echo "make soak    $(or $(NODES),3) nodes under load for $(MINUTES) minutes, killed in turn, everything checked"
 	@echo "make coverage  which lines and branches of racos/core the tests of the core take"
@@ -53,21 +51,13 @@ up: $(VENV)/.racos-etcd
 down: $(VENV)/.racos-etcd
 	$(BIN)/racos cluster down --data-dir $(DATA)
 
-compile: $(VENV)/.racos-compile
-	$(BIN)/racos compile
-
-test test-compiled: export PATH := $(PATH):$(abspath $(PROGRAMS))/bin:$(abspath $(PROGRAMS))/sbin
+test: export PATH := $(PATH):$(abspath $(PROGRAMS))/bin:$(abspath $(PROGRAMS))/sbin
 test: $(VENV)/.racos-dev
 ifdef TESTS
 	$(BIN)/python -m pytest $(TESTS)
 else
 	$(BIN)/python -m tests.suite
 endif
-
-test-compiled: export RACOS_COMPILED := $(abspath $(VENV))/compiled
-test-compiled: $(VENV)/.racos-dev
-	$(BIN)/racos compile
-	$(BIN)/python -m pytest -m process -n 2 --dist loadfile $(TESTS)
 
 programs: | $(BIN)/pip
 	micromamba create --yes --quiet --prefix $(abspath $(PROGRAMS)) --channel conda-forge $(PACKAGES)
@@ -102,7 +92,6 @@ micro: $(VENV)/.racos-dev
 
 clean:
 	rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache *.egg-info
-	rm -rf racos/__compiled__
 
 # One stamp per set of extras. The warning is about folders named like a package: ours are those.
 $(VENV)/.racos-%: setup.cfg pyproject.toml .python-version | $(BIN)/pip

@@ -15,8 +15,6 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
-from racos import compiled
-
 from . import followers, leftovers, quota
 from .cases import Case
 from .drive import BenchError, Drive, Kill, Return
@@ -149,9 +147,7 @@ def compare(
     """Carry a plan out. Raises BenchError with one clear line. If it fails or is interrupted,
     `cut_short` gets what was measured until then, if anything was."""
     with data_dir(plan.data_dir) as directory:
-        is_compiled = not plan.endpoints and compiled.is_built(os.environ)
-        machine = Machine.here(filesystem_of(directory), compiled=is_compiled)
-        comparison = Comparison(machine, plan.to_json())
+        comparison = Comparison(Machine.here(filesystem_of(directory)), plan.to_json())
         try:
             for session in plan.sessions():
                 try:

@@ -173,7 +173,6 @@ def footer(comparison: Comparison) -> str:
     """One line: machine, repetitions, and whether a sync costs anything."""
     machine, work = comparison.machine, comparison.workload
     where = f"{machine.cores} cores, {machine.cpu}, {machine.filesystem}, Python {machine.python}"
-    where += ", Racos compiled" if machine.compiled else ""
     windows = f"{work['windows']} windows of " if work.get("windows", 1) > 1 else ""
     times = f"{work['seconds']:g} s after {work['warm_up']:g} s of warm-up"
     how = f"{work['repetitions']} x {windows}{times}"

@@ -212,10 +212,9 @@ class Machine:
     python: str
     filesystem: str
     commit: str  # of the source tree, "+" appended when it has changes; empty when there is none
-    compiled: bool = False  # the members of Racos that were started used machine code
 
     @classmethod
-    def here(cls, filesystem: str, *, compiled: bool = False) -> Machine:
+    def here(cls, filesystem: str) -> Machine:
         """Facts of this machine."""
         return cls(
             cores=len(os.sched_getaffinity(0)),
@@ -225,7 +224,6 @@ class Machine:
             python=platform.python_version(),
             filesystem=filesystem,
             commit=_commit(),
-            compiled=compiled,
         )
 
 

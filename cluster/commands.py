@@ -15,7 +15,6 @@ from racos.paths import exists
 
 from .backup import restore_command, snapshot_app
 from .certs import certs_command
-from .compile import compile_command
 from .find import NotFound
 from .fsck import fsck_command
 from .help import Commands
@@ -52,7 +51,6 @@ app.command("fsck")(fsck_command)
 app.command("recover")(recover_command)
 app.command("salvage")(salvage_command)
 app.command("certs")(certs_command)
-app.command("compile")(compile_command)
 app.command("top")(top_command)
 app.command("put")(put_command)
 app.command("get")(get_command)

@@ -6,9 +6,7 @@ import signal
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 
-from racos import compiled
 from racos.node.settings.flags import Ask, Asked, ConfigError, help_text, read
 
 from .stdout import answer
@@ -26,7 +24,6 @@ def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, vers
     # without loading the server.
     try:
         given = read(argv, environ)
-        warnings = _use_compiled(environ)
         with _uncollected():
             from racos.node.settings.config import configure
         config = configure(given)
@@ -36,16 +33,7 @@ def serve(argv: Sequence[str], environ: Mapping[str, str], *, program: str, vers
         return _refuse(program, str(error))
     with _uncollected():
         from etcdshim.server import run
-    return run(replace(config, warnings=config.warnings + warnings), program=program)
-
-
-def _use_compiled(environ: Mapping[str, str]) -> tuple[str, ...]:
-    """What the operator is to be warned of."""
-    try:
-        compiled.use(environ)
-    except compiled.Unusable as error:
-        return (f"compiled code is not used: {error}; run `racos compile` again",)
-    return ()
+    return run(config, program=program)
 
 
 @contextmanager

@@ -47,7 +47,6 @@ from etcdshim.timekeeper import Timekeeper
 from racos import __version__
 from racos.backup.draft import is_unfinished
 from racos.backup.source import BackupError
-from racos.compiled import is_used
 from racos.errors import MemberRemoved, NotForLearner, ShelfError, Unavailable
 from racos.mvcc.bounds import EVERY_KEY, Bounds
 from racos.mvcc.command import (
@@ -258,7 +257,7 @@ def run(
     # Syncs end in another thread, which then waits for this one to give up the GIL.
     sys.setswitchinterval(0.0005)
     keep_large_buffers()
-    log.info("server.start version=%s %s compiled=%s", __version__, config.describe(), is_used())
+    log.info("server.start version=%s %s", __version__, config.describe())
     try:
         raise_limit()
         # Begun by an earlier start: before anybody looks at the rest of the directory.

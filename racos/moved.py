@@ -63,6 +63,7 @@ NAMES = {
     "racos.node.rebuild": {"Found": "racos.node.fragments.values:Loaded"},
     "racos.node.tending": {"Tending": "racos.node.log.keeper:Background"},
     "racos.storage.batch": {"Batch": "racos.storage.group_commit:GroupCommit"},
+    "racos.storage.log": {"Batch": "racos.storage.group_commit:GroupCommit"},
     "racos.sim.engines": {
         name: f"racos.sim.engines_cli:{name}" for name in ("app", "engines", "run")
     },

@@ -11,7 +11,6 @@ import sys
 import time
 
 from cluster.leash import end_with
-from racos import compiled
 
 
 def serve() -> dict:
@@ -46,7 +45,6 @@ def become(node: dict, parent: int) -> None:
 
 if __name__ == "__main__":
     gc.disable()
-    compiled.use(os.environ)
     import etcdshim.server  # noqa: F401
 
     gc.freeze()

@@ -16,7 +16,6 @@ from typing import ClassVar
 
 from cluster import process, supervisor
 from cluster.process import Process
-from racos import compiled
 
 _MODULES = ("cluster.cli", "tests.robustness.faulty_node")
 _SERVERS = 7
@@ -26,8 +25,7 @@ _END_SECONDS = 10.0
 
 def _read_at_start(environ: Mapping[str, str]) -> dict[str, str]:
     """The variables on which it depends what is imported, and how."""
-    names = ("PYTHON", "LD_", compiled.VARIABLE)
-    return {name: text for name, text in environ.items() if name.startswith(names)}
+    return {name: text for name, text in environ.items() if name.startswith(("PYTHON", "LD_"))}
 
 
 _ENVIRON = supervisor._environ()

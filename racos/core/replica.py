@@ -8,9 +8,7 @@ other input.
 """
 
 from collections.abc import Callable
-from typing import Any, Final
-
-from mypy_extensions import mypyc_attr
+from typing import Any, ClassVar
 
 from racos.core.agreement import Agreement
 from racos.core.config import Change, Config, Configs
@@ -59,7 +57,6 @@ PROBE_TRIPS = 1.5  # round trips until a probe is sent again
 PHASES_AHEAD_MAX = 1000  # a message further ahead in phases than this is not believed
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
 class Replica:
     # Python is slow to find an attribute in a `__dict__` of more than 30.
     __slots__ = (
@@ -260,7 +257,7 @@ class Replica:
 
     def receive(self, sender: int, message: Message) -> None:
         """A message from another replica (or, from `persisted`, this replica's own promise)."""
-        # What nearly all messages are is handled here, and the rest by `_HANDLERS`.
+        # What nearly all messages are is handled here, and the rest by `_handlers`.
         if not self._heard >> sender & 1:
             self._heard |= 1 << sender
             self.peers.heard(sender, self.now)
@@ -286,7 +283,7 @@ class Replica:
             if first_open is None or first_open.decided is not None:
                 self.stirred = True
             return
-        _HANDLERS[type(message)](self, sender, message)
+        self._handlers[type(message)](self, sender, message)
 
     def propose(self, payload: Payload) -> int | None:
         """Put a batch, with all its fragments, into this replica's lane.
@@ -681,21 +678,20 @@ class Replica:
         self.peers.trips.answered(sender, -reply.number, self.now)
         self.vow.heard(sender, reply)
 
-
-_HANDLERS: Final[dict[type, Callable[[Replica, int, Any], None]]] = {
-    Pay: Replica._handle_pay,
-    State: Replica._handle_state,
-    Vote: Replica._handle_vote,
-    Hold: Replica._handle_hold,
-    Decide: Replica._handle_decide,
-    Ask: Replica._handle_ask,
-    Probe: Replica._handle_probe,
-    ProbeReply: Replica._handle_probe_reply,
-    LeaseAsk: Replica._handle_lease_ask,
-    LeaseGrant: Replica._handle_lease_grant,
-    Notice: Replica._handle_notice,
-    Noted: Replica._handle_noted,
-    Beat: Replica._handle_beat,
-    VowRequest: Replica._handle_vow_request,
-    VowReply: Replica._handle_vow_reply,
-}
+    _handlers: ClassVar[dict[type, Callable[[Replica, int, Any], None]]] = {
+        Pay: _handle_pay,
+        State: _handle_state,
+        Vote: _handle_vote,
+        Hold: _handle_hold,
+        Decide: _handle_decide,
+        Ask: _handle_ask,
+        Probe: _handle_probe,
+        ProbeReply: _handle_probe_reply,
+        LeaseAsk: _handle_lease_ask,
+        LeaseGrant: _handle_lease_grant,
+        Notice: _handle_notice,
+        Noted: _handle_noted,
+        Beat: _handle_beat,
+        VowRequest: _handle_vow_request,
+        VowReply: _handle_vow_reply,
+    }

@@ -137,11 +137,11 @@ class Window:
 
     def highest_spoken(self) -> int:
         """The highest round that is decided here, or that this replica has spoken about."""
-        spoken = [
+        spoken = (
             slot.round
             for slot in self.slots.values()
             if slot.promised_state >= 0 or slot.promised_vote >= 0
-        ]
+        )
         return max(self.round, max(spoken, default=-1))
 
     def link(self, lane: int, previous: int, upto: int) -> None:

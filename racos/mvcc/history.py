@@ -388,8 +388,7 @@ class History:
             entry = self._recent[revision - self._first_recent]
             if isinstance(entry, list):
                 alone = revision if len(entry) == 1 else 0
-                for is_delete, key in names_of(entry):
-                    yield alone, is_delete, key
+                yield from ((alone, is_delete, key) for is_delete, key in names_of(entry))
             else:
                 yield revision, False, entry[0]
             revision += 1

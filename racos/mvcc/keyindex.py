@@ -84,9 +84,6 @@ class Stored(NamedTuple):
     numbers: list[int]  # see `KeyIndex.named`
     records: list[bytes]
 
-    def decoded(self) -> list[KeyValue]:
-        return decode_records(self.keys, self.records)
-
     def at(self, places: Sequence[int]) -> Stored:
         keys, numbers, records = self
         return Stored(
@@ -580,9 +577,8 @@ class KeyIndex:
     def histories(self, above: bytes) -> Iterator[list[KeyValue]]:
         """For each key above that one, in order, all versions that are there, oldest first."""
         parts = self.stored(above, _VERSIONS_AT_ONCE)
-        versions = chain.from_iterable(map(Stored.decoded, parts))
-        for _, group in groupby(versions, key=_KEY):
-            yield list(group)
+        versions = chain.from_iterable(decode_records(keys, records) for keys, _, records in parts)
+        return (list(group) for _, group in groupby(versions, key=_KEY))
 
     def stored(self, above: bytes, least: int) -> Iterator[Stored]:
         """The versions of `histories`, about so many at a time, and at most twice as many. Writes

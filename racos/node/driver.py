@@ -11,9 +11,10 @@ what the other replicas say, time, and the end. `racos.node.assembly` says what 
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from math import inf
 from operator import attrgetter
-from typing import cast
+from typing import Any, cast
 
 from racos.core.config import Change
 from racos.core.effects import Chunk, Effects
@@ -147,6 +148,7 @@ class Driver:
         "vow_file",
     )
 
+    wake_at = inf  # call `turn` then, even if nothing comes
     connected = 0  # bit set of lanes
     _amid = 0  # bit set of those from which a part of a frame has come
     _frontier = 0  # all below is decided and was handed on; the replica may know more since
@@ -155,7 +157,9 @@ class Driver:
     _lazy_since: float | None = None  # when the log got what is not synced; -1: it is urgent
     _promised_since: float | None = None  # when it got a promise
     _has_more_to_propose = False  # this turn has left it to the next one
+    _greeted_at = -inf
     _is_busy = False  # something came since the last tick
+    _busy_at = -inf  # the last tick of which that was true
     is_removed = False  # this member has left the cluster: it says nothing any more
     _members: Members | None = None  # as last looked at; None during a start
 
@@ -168,9 +172,6 @@ class Driver:
         hello: wire.Hello | None = None,
     ) -> None:
         options = options or Options()
-        self.wake_at = inf  # call `turn` then, even if nothing comes
-        self._greeted_at = -inf
-        self._busy_at = -inf  # the last tick at which it `_is_busy`
         self.quorum = settings.quorum
         self.me = settings.lane
         self.codec = codec
@@ -190,6 +191,8 @@ class Driver:
         self._report = world.report
         self._applied = world.applied
         self.votes = self.me < self.quorum.total
+        if not self.votes:  # before the parts are given these calls
+            self._guard_calls()
         parts = assemble(settings, codec, world, options, self._calls())
         self._outbound = parts.outbound
         self._encoder = parts.encoder
@@ -239,6 +242,11 @@ class Driver:
         self.copies = Copies(self, world.can_spare)
         self._members = self.store.members.members
         self.is_removed = self.member_id in self._members.removed
+
+    def _guard_calls(self) -> None:
+        """Here, and not in each of them, so that they cost a voter nothing."""
+        for name in ("submit", "submit_all", "read", "read_all"):
+            setattr(self, name, partial(self._if_served, getattr(self, name)))
 
     def _calls(self) -> Calls:
         return Calls(
@@ -304,20 +312,18 @@ class Driver:
 
     def submit(self, command: Command, reply: Reply) -> None:
         """A write; its result, or why not, goes to `reply` once it is applied here."""
-        if self.votes or self._serves(reply):
-            self.batcher.add(command, reply, self._clock())
+        self.batcher.add(command, reply, self._clock())
 
     def submit_all(self, puts: list[Put] | list[ByUser], replies: Replies) -> None:
         """As `submit`, of puts that came together: see `Replies`."""
-        if self.votes or self._serves(replies):
-            self.batcher.add_all(puts, replies, self._clock())
+        self.batcher.add_all(puts, replies, self._clock())
 
-    def _serves(self, reply: Reply | BarrierReply) -> bool:
-        """Whether a write or a linearizable read is taken without a vote; else it is refused."""
+    def _if_served(self, call: Callable[..., None], *asked: Any) -> None:
+        """A write or a linearizable read without a vote; its last argument is the reply."""
         if self.relay is not None and self.relay.serves:
-            return True
-        reply.set_exception(NotForLearner())
-        return False
+            call(*asked)
+        else:
+            asked[-1].set_exception(NotForLearner())
 
     def turn(self, hurried: bool = False) -> bool:
         """Do everything that the inputs since the last turn make possible. True if it is worth
@@ -629,13 +635,11 @@ class Driver:
 
     def read(self, read: BarrierReply) -> None:
         """A linearizable read; resolved when all that was acknowledged before is applied here."""
-        if self.votes or self._serves(read):
-            self._reads.add(read)
+        self._reads.add(read)
 
     def read_all(self, count: int, read: BarrierReply) -> None:
         """As `read`, for so many that wait as one."""
-        if self.votes or self._serves(read):
-            self._reads.new += [read] * count  # pacing counts them
+        self._reads.new += [read] * count  # pacing counts them
 
     def _ask_barrier(self, now: float) -> None:
         if self.replica.leases is not None:

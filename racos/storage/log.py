@@ -17,11 +17,10 @@ and that nothing in it is referred to.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial
-from typing import NamedTuple
-
-from mypy_extensions import mypyc_attr
+from typing import TYPE_CHECKING, NamedTuple
 
 from racos.buffers import Buffer
+from racos.moved import find_name
 from racos.storage.ballast import Ballast
 from racos.storage.disk import Disk, File, Scannable
 from racos.storage.group_commit import GroupCommit, Write
@@ -64,7 +63,13 @@ __all__ = [
 SEGMENT_BYTES = 64 << 20
 _FILES_OPEN_MAX = 128
 _new = tuple.__new__  # makes a named tuple without a call of Python
-Batch = GroupCommit  # as programs know it
+
+
+if not TYPE_CHECKING:  # to which it would mean that every name is here
+
+    def __getattr__(name: str) -> object:
+        """Programs know the group commit as Batch."""
+        return find_name(__name__, name)
 
 
 class Appended(NamedTuple):
@@ -87,7 +92,6 @@ class Statistics(NamedTuple):
     removed_segments: int
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
 class Log:
     """One replica's log. All methods belong to one thread; only a group commit's `run`
     may run elsewhere.
@@ -477,9 +481,9 @@ class Log:
     def _keep_open(self, number: int, file: File) -> None:
         if len(self._files) >= _FILES_OPEN_MAX:
             # Never the one being written: a commit may be using it in another thread.
-            idle = [key for key in self._files if key < self._writing and key not in self._orphans]
-            if idle:
-                self._files.pop(idle[0]).close()
+            idle = (key for key in self._files if key < self._writing and key not in self._orphans)
+            if oldest := next(idle, None):
+                self._files.pop(oldest).close()
         self._files[number] = file
 
 
@@ -488,8 +492,8 @@ def _read_header(disk: Disk, number: int, member_id: int, cluster_id: int) -> Se
     name = segment_name(number)
     try:
         header = read_header(disk, name)
-    except OtherFormat as other:
-        raise LogError(f"{disk.path(name)}: {other}") from None
+    except OtherFormat as error:
+        raise LogError(f"{disk.path(name)}: {error}") from None
     except BadHeader as error:
         raise Damaged(f"{disk.path(name)}: {error}") from None
     if header.cluster_id != cluster_id:

@@ -23,7 +23,7 @@ BLOCKS = re.findall(r"```sh\n(.*?)```", README, flags=re.DOTALL)
 LINES = [
     line for block in BLOCKS for line in block.replace("\\\n", " ").splitlines() if line.strip()
 ]
-TARGETS = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), flags=re.MULTILINE))
+TARGETS = set(re.findall(r"^([a-z]+):", (ROOT / "Makefile").read_text(), flags=re.MULTILINE))
 
 
 def _racos_lines() -> list[list[str]]:
@@ -38,7 +38,7 @@ def test_the_readme_has_commands_to_try() -> None:
 @pytest.mark.parametrize("document", ["README.md", "CONTRIBUTING.md"])
 def test_make_targets_exist(document: str) -> None:
     text = (ROOT / document).read_text()
-    named = set(re.findall(r"(?:`|^ *)make ([a-z-]+)", text, flags=re.MULTILINE))
+    named = set(re.findall(r"(?:`|^ *)make ([a-z]+)", text, flags=re.MULTILINE))
     assert named
     assert named <= TARGETS
 

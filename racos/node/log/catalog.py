@@ -14,8 +14,6 @@ from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import islice
 from typing import NamedTuple
 
-from mypy_extensions import mypyc_attr
-
 from racos.core.effects import Chunk
 from racos.core.messages import AppliedRecord, Pay, Payload, PayRecord
 from racos.core.quorum import Quorum
@@ -44,7 +42,6 @@ class _Dying(NamedTuple):
     killed_by: int  # position of the batch that ended its last reference
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
 class Catalog:
     """`shelf` is the replica's index; `report` is told in one line, once each, of what the log does
     not give back any more. `live` is exact once `loaded`.

@@ -431,8 +431,8 @@ def decode(header: bytes, blobs: Sequence[Buffer], total: int) -> list[NodeMessa
     if header[:1] == shorthand.ZERO:
         try:
             said, header, blobs = shorthand.decode(header, blobs, total)
-        except ValueError as senseless:
-            raise WireError(str(senseless)) from None
+        except ValueError as error:
+            raise WireError(str(error)) from None
         return [*said, *decode(header, blobs, total)] if header else [*said]
     try:
         frame = pb.Frame.FromString(header)

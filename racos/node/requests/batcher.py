@@ -13,8 +13,6 @@ from itertools import groupby
 from math import inf
 from typing import NamedTuple, Protocol, cast
 
-from mypy_extensions import mypyc_attr
-
 from racos.errors import RequestTimedOut, TooManyRequests
 from racos.mvcc.command import ByUser, Command, LeaseRenew, Put, Recode, Result, Txn
 from racos.node.requests.batch_codec import BatchEncoder, Prepared
@@ -59,7 +57,6 @@ class Replies(Reply, Protocol):
         """One for each put."""
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
 class Unheard:
     """Nobody here waits for the outcome."""
 
