@@ -295,8 +295,8 @@ class Agreement:
         self._say_state(slot, slot.phase, verdict)
 
     def _awaits_cover(self, slot: Slot) -> bool:
-        """Where it may be given up. Not for an owner that is gone: nobody is waiting for its
-        answer, too few fragments may have got out, and all later writes would be held up."""
+        """Where it may be given up. Not for a suspected owner: too few fragments may have got out,
+        and all later writes would be held up. If it lives, it proposes the batch again."""
         is_gone = self.peers.suspected(self.now) >> slot.lane & 1
         return not is_gone and self._lasts(slot.cover_since, self._cover_seconds)
 
