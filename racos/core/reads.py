@@ -10,18 +10,23 @@ One probe serves every read that arrived before it was sent and none that came a
 not answered in time is sent again as it is: whenever an answer to it was given, that was after its
 reads came. Another probe has another number, so no answer is counted for a read that came later
 (etcd #20418).
+
+A probe goes to all, so that no read waits for one slow replica. Where processors are short, most
+are *narrow* instead: they go only to those who answered the last wide one first.
 """
 
 from collections.abc import Callable
 from typing import Final
 
 NO_READ: Final = 0  # the number of a probe that only takes the time of the way
+WIDE_EVERY: Final = 16  # probes
+NARROW_SECONDS: Final = 0.03  # then all are asked. A busy replica's clock has steps of 20 ms
 
 
 class Probing:
     """One probe on its way."""
 
-    __slots__ = ("answered", "highest", "number", "sent_at", "tickets")
+    __slots__ = ("answered", "highest", "is_narrow", "number", "sent_at", "tickets")
 
     def __init__(self, number: int, tickets: list[int], now: float) -> None:
         self.number = number
@@ -29,12 +34,22 @@ class Probing:
         self.sent_at = now
         self.answered = 0  # bit set of replicas
         self.highest = -1
+        self.is_narrow = False
 
 
 class Barrier:
     """Reads waiting for their probe, probes waiting for answers, reads waiting for the frontier."""
 
-    __slots__ = ("_probes", "answers", "in_flight_max", "number", "targets", "waiting")
+    __slots__ = (
+        "_probes",
+        "_quickest",
+        "answers",
+        "in_flight_max",
+        "may_narrow",
+        "number",
+        "targets",
+        "waiting",
+    )
 
     def __init__(self, answers: int, first_number: int = 0, in_flight_max: int = 4) -> None:
         self.answers = answers  # n-f
@@ -44,6 +59,8 @@ class Barrier:
         self.targets: list[tuple[int, list[int]]] = []
         # Of the last probe; unlike any earlier life's, so late answers fall flat.
         self.number = first_number
+        self.may_narrow = False
+        self._quickest = 0  # bit set of the replicas whose answers ended the last wide probe
 
     def add(self, ticket: int) -> None:
         """A read arrived; it is served by a probe that is sent from now on."""
@@ -58,6 +75,13 @@ class Barrier:
         self.waiting = []
         return self.number
 
+    def narrow(self, number: int, absent: int) -> int:
+        """Bit set of the replicas, this one too, to which the new probe need only go; 0: to all."""
+        if not (self._quickest and number % WIDE_EVERY) or self._quickest & absent:
+            return 0
+        self._probes[number].is_narrow = True
+        return self._quickest
+
     def answer(self, sender: int, number: int, position: int) -> int | None:
         """A replica's highest position; answers to unknown or finished probes are ignored. With the
         last answer that a probe waits for: the highest of them."""
@@ -68,6 +92,8 @@ class Barrier:
         probe.highest = max(probe.highest, position)
         if probe.answered.bit_count() >= self.answers:
             del self._probes[number]
+            if not probe.is_narrow:
+                self._quickest = probe.answered
             self.targets.append((probe.highest, probe.tickets))
             return probe.highest
         return None
@@ -95,10 +121,12 @@ class Barrier:
         return ready
 
     def overdue(self, now: float, age_max: float) -> list[int]:
-        """The numbers of probes to send once more: their answers should be here."""
-        late = [number for number, probe in self._probes.items() if now - probe.sent_at >= age_max]
-        for number in late:
-            self._probes[number].sent_at = now
+        """The numbers of probes to send once more, to all: their answers should be here."""
+        late = []
+        for number, probe in self._probes.items():
+            if now - probe.sent_at >= (NARROW_SECONDS if probe.is_narrow else age_max):
+                probe.sent_at, probe.is_narrow, self._quickest = now, False, 0
+                late.append(number)
         return late
 
     def drop(self, keep: Callable[[int], bool]) -> None:

@@ -40,6 +40,7 @@ from racos.core.noting import Noting
 from racos.core.nulls import Nulls
 from racos.core.outbox import ALL, Outbox
 from racos.core.peers import Peers
+from racos.core.quorum import bits
 from racos.core.read_leases import ReadLeases, leases_of
 from racos.core.reads import NO_READ, Barrier
 from racos.core.recovery import Recovered, take_up
@@ -499,6 +500,12 @@ class Replica:
             number = self.barrier.next_probe(self.now)
 
     def _send_probe(self, number: int) -> None:
+        if self.barrier.may_narrow and number != NO_READ:
+            few = self.barrier.narrow(number, self.peers.absent(self.now))
+            if few:
+                for peer in bits(few & ~(1 << self.me)):
+                    self.outbox.send(peer, Probe(number))
+                return
         self.peers.trips.asked(number, self.now)
         self.outbox.send(ALL, Probe(number))
 

@@ -220,6 +220,7 @@ class Driver:
         self.relay = None if self.votes else Relay(self, settings)
         self.deputy = Deputy(self, settings, self._encoder)
         self._hello = hello and hello._replace(life=self.deputy.life)
+        self._is_watched = hello is not None and hello.listens
         self.tell = self._outbound.tell
         self.report = world.report
         memory = memory_of(world.vow, self.healer, self.quorum)
@@ -697,8 +698,11 @@ class Driver:
 
     def listen(self, on: bool) -> None:
         """Whether somebody here wants to hear of changes at once."""
-        if self._hello is not None and self._hello.listens != on:
-            self._greet(self._hello._replace(listens=on))
+        self._is_watched = on
+        # Who gets no probe does not know that reads wait here for its promises.
+        listens = on or self.replica.barrier.may_narrow
+        if self._hello is not None and self._hello.listens != listens:
+            self._greet(self._hello._replace(listens=listens))
 
     @property
     def listens(self) -> bool:
@@ -994,6 +998,8 @@ class Driver:
         awaited = 0 if peers.ahead else live & ~(peers.far | peers.slower)
         trip = max([ways[lane] for lane in bits(awaited)], default=0.0)
         self.batcher.pacing.note_times(trip, self._sync_seconds(), self._contention(now))
+        self.replica.barrier.may_narrow = self.batcher.pacing.is_busy_reading
+        self.listen(self._is_watched)
 
     def _tell_of_space(self, said: wire.Hello) -> None:
         """What the others have to know for a defragmentation."""

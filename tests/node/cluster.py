@@ -152,6 +152,9 @@ class Cluster:
     def held_share(self, _lane: int) -> float:
         return 0.0
 
+    def contention(self, _lane: int) -> float:
+        return 0.0
+
     def post(self, entry: Frame) -> None:
         self.bytes_to[entry[1]] += len(entry[2]) + sum(map(len, entry[3]))
         if self.delay:
@@ -244,6 +247,7 @@ class Cluster:
                 pause_seconds=lambda _now: self.pause_seconds(lane),
                 long_sync_seconds=lambda _now: self.long_sync_seconds(lane),
                 held_share=lambda _now: self.held_share(lane),
+                contention=lambda _now: self.contention(lane),
             ),
             self.options._replace(member_id=self.member_ids[lane]),
             Hello(f"n{lane}", (f"http://{lane}",)),

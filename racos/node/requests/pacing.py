@@ -23,7 +23,7 @@ another lane is quicker, it holds its slot in that round until then, and the rou
 
 Where members wait for processors, rounds that overlap slow each other down. There a `pool` of
 workers is gathered into one round, even if no lane has more than one of them. Elsewhere a further
-round costs less than that wait.
+round costs less than that wait. There, too, a lane that is mostly read from may leave `gaps`.
 
 Where syncs are slow, as on disks behind a network, few clients are a case of their own. If they
 write again as soon as they are answered, even one in each lane is waited for: out of step, each put
@@ -40,6 +40,7 @@ Safety never depends on when a batch is proposed.
 from math import inf
 from typing import Final, NamedTuple
 
+from racos.node.requests.gaps import Gaps
 from racos.node.requests.pool import Pool
 from racos.node.requests.regulars import IN_VAIN, Regulars
 
@@ -73,6 +74,8 @@ class Patience(NamedTuple):
     share_pool: float = 1.5  # in the place of `share`, for a pool
     share_rest: float = 0.15  # for the rest of it, once the own lane has its part
     sync_share_pool: float = 0.75  # in the place of `sync_share`, while it keeps to the same lanes
+    share_gap: float = 2.0  # from the end of a round to the next one, where gaps are left
+    gap_seconds_max: float = 0.03
 
 
 ALONE = Patience(share=0.0, sync_share=0.0)
@@ -83,7 +86,9 @@ class Pacing:
         "_answered_at",
         "_back_at",
         "_commands",
+        "_ended_at",
         "_expected",
+        "_gaps",
         "_heard_round",
         "_is_contended",
         "_is_paced",
@@ -120,6 +125,8 @@ class Pacing:
         self._regulars = Regulars()
         self._regulars_seconds = 0.0  # how long they are waited for
         self._pool = Pool()
+        self._gaps = Gaps()
+        self._ended_at = -inf  # when batches were last decided
         self._is_contended = False  # it waits for processors, and not for a slow disk
         self._back_at = inf  # when the own lane had its part of the pool
         self._own_round = -1  # of the last proposal
@@ -192,6 +199,8 @@ class Pacing:
     def began(self, now: float) -> None:
         """Work came while none was waiting."""
         self._since = now
+        if self._is_contended and self.is_busy_reading:
+            self._gaps.began(self._round, is_amid=self._round_since > self._ended_at)
         self._passed_round = max(self._passed_round, self._heard_round)
         wait = min(self._patience.share * self._seconds, self._patience.seconds_max)
         self._rest = now - self._answered_at
@@ -229,6 +238,11 @@ class Pacing:
         """Lately: where nobody writes, nothing else would make up for one read long ago."""
         return self._reads > _MOSTLY * self._commands and self._round - self._read_round < _LATELY
 
+    @property
+    def is_busy_reading(self) -> bool:
+        """Whether its reads wait for processors, and not for a slow disk or a long way."""
+        return self._is_contended and not self.trip and self.is_mostly_read
+
     def decided(self, seconds: float) -> None:
         """So long after its proposal a batch of the own lane was decided."""
         self._seconds += _SMOOTHING * (seconds - self._seconds)
@@ -265,7 +279,7 @@ class Pacing:
 
     def answered(self, now: float) -> None:
         """Batches of any lanes were decided: clients are answered, here or elsewhere."""
-        self._since = now
+        self._since = self._ended_at = now
 
     def due(self, now: float, open_round: int, size: int, commands: int = 0) -> float:
         """When to propose the commands that wait, of `size` bytes; not later than `now`: at once.
@@ -273,7 +287,8 @@ class Pacing:
         patience = self._patience
         is_much = size >= patience.bytes_min
         are_regulars = self._regulars.are_awaited
-        if is_much or not patience.share or not (self._is_paced or are_regulars):
+        has_gaps = self._gaps.are_left and self.is_busy_reading
+        if is_much or not patience.share or not (self._is_paced or are_regulars or has_gaps):
             return now
         are_back = commands and commands >= self._expected
         if self.held_until < inf:
@@ -284,6 +299,9 @@ class Pacing:
             return now  # others have begun a round that is still open here
         if self._round >= open_round:
             return self._round_since + patience.round_share * self._seconds
+        if has_gaps:  # a write that comes after a quiet while does not wait
+            gap = min(patience.share_gap * self._seconds, patience.gap_seconds_max)
+            return self._ended_at + gap
         is_alone = not self._lanes | self._lanes_before
         # Who came during a sync in the loop is read after it, and passes for one who is back. If
         # fewer than usual were enough, two groups of clients would take turns for ever.
