@@ -495,17 +495,17 @@ class Replica:
     def _probe(self) -> None:
         number = self.barrier.next_probe(self.now)
         while number is not None:
-            self._send_probe(number)
+            if self.barrier.may_narrow and (
+                few := self.barrier.narrow(number, self.peers.absent(self.now))
+            ):
+                for peer in bits(few & ~(1 << self.me)):
+                    self.outbox.send(peer, Probe(number))
+            else:
+                self._send_probe(number)
             self._answer(self.me, number, self.window.highest_one)
             number = self.barrier.next_probe(self.now)
 
     def _send_probe(self, number: int) -> None:
-        if self.barrier.may_narrow and number != NO_READ:
-            few = self.barrier.narrow(number, self.peers.absent(self.now))
-            if few:
-                for peer in bits(few & ~(1 << self.me)):
-                    self.outbox.send(peer, Probe(number))
-                return
         self.peers.trips.asked(number, self.now)
         self.outbox.send(ALL, Probe(number))
 

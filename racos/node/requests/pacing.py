@@ -199,7 +199,7 @@ class Pacing:
     def began(self, now: float) -> None:
         """Work came while none was waiting."""
         self._since = now
-        if self._is_contended and self.is_busy_reading:
+        if self._is_contended and self.is_busy_reading:  # the first spares most batches a call
             self._gaps.began(self._round, is_amid=self._round_since > self._ended_at)
         self._passed_round = max(self._passed_round, self._heard_round)
         wait = min(self._patience.share * self._seconds, self._patience.seconds_max)
