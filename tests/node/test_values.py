@@ -275,15 +275,15 @@ def test_a_fragment_that_no_value_has_is_left_alone() -> None:
 
 
 def test_fragments_of_the_newest_batches_are_kept_within_a_bound() -> None:
-    cache = ValueCache(4000)  # and a quarter more
+    cache = ValueCache(400_000)  # and a quarter more
     for position in range(5):
-        cache.put_fragments(position, {0: [b"a" * 150], 2: [bytes([position]) * 150]})
+        cache.put_fragments(position, {0: [b"a" * 15_000], 2: [bytes([position]) * 15_000]})
     assert [cache.fragments(position, 0, -1) for position in (0, 1)] == [{}, {}]
     for position in (2, 3, 4):
-        assert cache.fragments(position, 0, 1 << 2) == {2: bytes([position]) * 150}
+        assert cache.fragments(position, 0, 1 << 2) == {2: bytes([position]) * 15_000}
     cache.forget_fragments(3)
     assert cache.fragments(3, 0, -1) == {}
-    cache.put_fragments(5, {0: [b"b" * 300]})
+    cache.put_fragments(5, {0: [b"b" * 30_000]})
     assert cache.fragments(2, 0, -1), "there was room again"
     for position in range(6, 1000):
         cache.put_fragments(position, {})  # of a chunk of history
