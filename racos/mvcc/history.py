@@ -136,7 +136,8 @@ class History:
             self._shelf.put(changes_key(start), data)
             self._saved += len(entries)
             written, self._written = self._written, self._index.written_bytes
-            size = self._written - written + changes * 2 * RECORD_OVERHEAD_BYTES
+            # A change has its own copy of its key, which is not in its record.
+            size = self._written - written + len(data) + changes * 2 * RECORD_OVERHEAD_BYTES
             self._sizes.append((len(entries), size))
             self._bytes += size
         while self._bytes > self._bytes_max:

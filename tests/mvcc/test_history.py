@@ -1,15 +1,18 @@
 """A history that does not fit its versions is named, and never served in part."""
 
+import gc
 import random
 import time
+import tracemalloc
 
 import pytest
 
 from racos.mvcc import history
 from racos.mvcc.bounds import bounds_of
-from racos.mvcc.command import Compact, DeleteRange, KeyValue, Load, Put, Range, Txn
+from racos.mvcc.command import Compact, DeleteRange, KeyValue, Load, Put, Puts, Range, Txn
 from racos.mvcc.encoding import CHANGES, LIVE, PAST, after, changes_key
 from racos.mvcc.errors import Compacted, Inconsistent
+from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.store import Store
 
 
@@ -180,3 +183,35 @@ def test_little_more_is_searched_than_the_reader_takes(monkeypatch, is_stored, r
     found = store.history(2, store.revision, (b"0", b"9"))
     assert [next(found)[1][0].kv.key for _ in range(read)] == MANY[:read]
     assert read <= len(searched) <= 2 * read + 16
+
+
+def put_plainly(store, key):
+    store.put_all(Puts([key], [b"v"]))
+
+
+def put_in_a_transaction(store, key):
+    store.apply(Txn((), (Put(key, b"v"),), ()))
+
+
+def put_and_delete(store, key):
+    store.apply(Put(key, b"v"))
+    store.apply(DeleteRange(key))
+
+
+@pytest.mark.parametrize("write", [put_plainly, put_in_a_transaction, put_and_delete])
+def test_long_keys_count_towards_the_events_in_memory(write):
+    shelf, room = MemoryShelf(), 1 << 20
+    tracemalloc.start()
+    try:
+        store = Store(shelf, recent_bytes=room)
+        for _ in range(500):
+            write(store, bytes(20_000))  # each request has its own copy
+            store.commit()
+        assert store.revision > 500
+        with_store, _ = tracemalloc.get_traced_memory()
+        del store
+        gc.collect()
+        shelf_alone, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert room / 4 < with_store - shelf_alone < room * 1.2
