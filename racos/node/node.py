@@ -1086,6 +1086,7 @@ def options_of(config: NodeConfig, sizes: Sizes, reader: Reader, member_id: int 
     """What shapes the driver, on a disk of this size."""
     return Options(
         inline_limit=config.inline_limit,
+        cache_bytes=config.value_cache_bytes,
         healing=Healing(config.heal_bytes_per_second),
         space=Space(
             config.rewrite_bytes_per_second,

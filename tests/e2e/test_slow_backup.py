@@ -21,7 +21,6 @@ from etcdshim.server import run
 from racos.node import node
 from racos.node.settings.config import parse
 node.Space = functools.partial(node.Space, grace_seconds=0.5)
-node.Options = functools.partial(node.Options, cache_bytes=0)
 sys.exit(run(parse(sys.argv[1:], os.environ)))
 """
 
@@ -31,7 +30,7 @@ class Hasty(LocalCluster):
 
     def command(self, node):
         flags = self.spec.node_flags(node, self.data_path(node.name))
-        return [sys.executable, "-P", "-c", HASTY, *flags]
+        return [sys.executable, "-P", "-c", HASTY, *flags, "--value-cache-bytes=0"]
 
 
 def wait_for_all(cluster, **figures):

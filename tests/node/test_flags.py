@@ -424,6 +424,7 @@ class TestSizes:
             ("--max-txn-ops=0", "--max-txn-ops must be above 0"),
             ("--suspect-after=0", "--suspect-after must be above 0"),
             ("--heal-rate=0", "--heal-rate must be above 0"),
+            ("--value-cache-bytes=-1", "want a whole number that is not negative"),
             ("--inline-limit=1048577", "want 0 to 1048576 bytes"),
             ("--max-clock-drift=501ms", "want at most 500ms"),
             ("--max-clock-drift=1ms --engine=queue", "--max-clock-drift needs --engine lanes"),

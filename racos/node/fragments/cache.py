@@ -20,8 +20,9 @@ type _Fragments = Mapping[int, Sequence[Buffer]]  # by index: that fragment of e
 
 class ValueCache:
     """Whole values by digest, so an entry is never stale; bounded in bytes. There is room for a
-    quarter more, for the fragments that came with the newest batches: they are wanted soonest, and
-    what was written past the page cache would have to come back from the disk."""
+    quarter more, up to `FRAGMENTS_BYTES_MAX`, for the fragments that came with the newest batches:
+    they are wanted soonest, and what was written past the page cache would have to come back from
+    the disk."""
 
     __slots__ = (
         "_batches",
@@ -32,12 +33,14 @@ class ValueCache:
         "_outdated",
         "_outdated_size",
         "bytes_max",
+        "misses",
         "size",
     )
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.size = 0
+        self.misses = 0  # values that had to be fetched for clients
         self._count_max = max(_FEW_VALUES, bytes_max // _VALUE_OVERHEAD_BYTES // 2)  # of tiny ones
         self._entries: OrderedDict[bytes, bytes] = OrderedDict()
         # The sizes of those that were replaced, and not wanted since; oldest first.

@@ -340,6 +340,7 @@ class Values:
 
     def remember(self, loaded: Loaded) -> None:
         """A client has read these."""
+        self.cache.misses += len(loaded)
         for value, data in loaded.items():
             self.cache.put(value.digest, data)
             if self.cache.batch(self.position(value)):

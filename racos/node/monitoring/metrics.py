@@ -10,6 +10,7 @@ from prometheus_client import CollectorRegistry, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from racos.node.fragments.cache import ValueCache
 from racos.node.fragments.healer import HealerStatistics
 from racos.node.integrity.memory_loss import Progress
 from racos.node.integrity.scrubber import ScrubStatistics
@@ -41,6 +42,7 @@ class NodeCollector(Collector):
         voters = self._node.identity.members[: figures.voters]
         yield _of_lanes([member.name for member in voters], figures.lanes_off)
         yield from _of_fragments(figures.fragments)
+        yield from _of_cache(self._node.driver.values.cache)
         yield from _of_space(figures.space, figures.log_segments)
         yield from _of_scrub(figures.scrub)
         yield GaugeMetricFamily(
@@ -202,6 +204,15 @@ def _of_fragments(figures: HealerStatistics) -> Iterator[Metric]:
     }
     for name, (text, value) in counters.items():
         yield CounterMetricFamily(f"racos_fragments_{name}", text, value)
+
+
+def _of_cache(cache: ValueCache) -> Iterator[Metric]:
+    yield GaugeMetricFamily(
+        "racos_value_cache_bytes", "Bytes of large values in memory.", cache.size
+    )
+    yield CounterMetricFamily(
+        "racos_value_cache_misses", "Large values that had to be fetched for clients.", cache.misses
+    )
 
 
 def _of_scrub(figures: ScrubStatistics) -> Iterator[Metric]:

@@ -113,6 +113,7 @@ class NodeConfig:
     others: tuple[str, ...] = ()  # peer URLs that --initial-cluster gives for them, right or not
     warnings: tuple[str, ...] = ()  # one line each, for the operator
     lane_off_after_break: float = 0.25  # seconds without its connection, while others write
+    value_cache_bytes: int = 64 * 1024**2  # of coded values, kept whole in memory
 
     @property
     def n(self) -> int:
@@ -240,6 +241,7 @@ def _configure(given: Given) -> NodeConfig:
         max_clock_drift=given.seconds("max-clock-drift"),
         data_fragments=given.number("data-fragments") or _made_with(kept),
         inline_limit=given.number("inline-limit"),
+        value_cache_bytes=given.number("value-cache-bytes"),
         heal_bytes_per_second=given.number("heal-rate"),
         rewrite_bytes_per_second=given.number("rewrite-rate"),
         scrub_bytes_per_second=given.number("scrub-rate"),

@@ -96,6 +96,7 @@ _MEMBER = (
     ),
     _used("data-fragments", Kind.SIZE, "0", "fragments that rebuild a value; 0: n - f"),
     _used("inline-limit", Kind.SIZE, "2048", "values up to this many bytes are not coded"),
+    _used("value-cache-bytes", Kind.SIZE, "67108864", "bytes of coded values kept in memory"),
     _used("heal-rate", Kind.SIZE, "33554432", "bytes per second of missing fragments' values"),
     _used("rewrite-rate", Kind.SIZE, "33554432", "bytes per second moved to free log segments"),
     _used("scrub-rate", Kind.SIZE, "8388608", "bytes per second read to find damage; 0: none"),
