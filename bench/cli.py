@@ -76,6 +76,7 @@ Systems = Annotated[
     typer.Option(
         metavar="NAME,..",
         help="What to compare: racos, etcd, racos-k1 (plain copies), racos-k2, .. (another code), "
+        "racos-cache512, .. (so many MiB of large values in memory), "
         "racos-queue (the published algorithm).  [default: racos,etcd]",
     ),
 ]

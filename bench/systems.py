@@ -28,6 +28,7 @@ RACOS: Final = "racos"
 ETCD: Final = "etcd"
 QUEUE: Final = "racos-queue"  # the published algorithm
 _OTHER_CODE: Final = re.compile(rf"{RACOS}-k([1-9])")  # so many data fragments; 1: plain copies
+_OTHER_CACHE: Final = re.compile(rf"{RACOS}-cache([0-9]{{1,6}})")  # MiB of large values
 # etcd's default of 2 GiB ends a longer run of large puts.
 _FLAGS: Final = ("--quota-backend-bytes=8589934592",)
 _ENDING_SECONDS: Final = 2.0  # a node may close its connections so long before it has ended
@@ -43,9 +44,11 @@ def flags_of(system: str) -> tuple[str, ...]:
     flags = _OWN_FLAGS.get(system)
     if flags is not None:
         return (*_FLAGS, *flags)
+    if cache := _OTHER_CACHE.fullmatch(system):
+        return (*flags_of(RACOS), f"--value-cache-bytes={int(cache[1]) << 20}")
     code = _OTHER_CODE.fullmatch(system)
     if code is None:
-        known = ", ".join((*_OWN_FLAGS, f"{RACOS}-k1", f"{RACOS}-k2"))
+        known = ", ".join((*_OWN_FLAGS, f"{RACOS}-k1", f"{RACOS}-k2", f"{RACOS}-cache512"))
         raise ValueError(f"{system!r} is none of {known}, ..")
     return (*_FLAGS, *_OWN_FLAGS[RACOS], f"--data-fragments={code[1]}")
 

@@ -78,6 +78,7 @@ def test_systems_take_turns_in_going_first() -> None:
 def test_wrong_options_are_refused() -> None:
     assert invoke("put", "--only", "zookeeper").exit_code == 2
     assert invoke("put", "--systems", "racos,racos-k0").exit_code == 2
+    assert invoke("put", "--systems", "racos,racos-cache1g").exit_code == 2
     assert invoke("put", "--size", "huge").exit_code == 2
     refused = invoke("put", "--kill-after", "9")
     assert refused.exit_code == 1
@@ -153,6 +154,22 @@ def test_plain_copies_beside_fragments(tmp_path: Path) -> None:
     fragments, copies = (each["wire_bytes_per_value_byte"] for each in summaries)
     assert 1.8 < fragments < 2.4
     assert 2.7 < copies < 3.6
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_a_cache_with_room_for_all_values_beside_none(tmp_path):
+    report = tmp_path / "report.json"
+    result = invoke(
+        *("compare", "--systems", "racos-cache8,racos-cache0"),
+        *("--workload", "get:64k:4,keys=30", "--seconds", "0.5", "--warm-up", "0.5"),
+        *("--repetitions", "1", "--data-dir", str(tmp_path / "data"), "--json", str(report)),
+    )
+    assert result.exit_code == 0, result.stderr
+    summaries = json.loads(report.read_text())["summaries"]
+    # To the client; and without a cache, half of each value from another node.
+    cached, fetched = (each["wire_bytes_per_value_byte"] for each in summaries)
+    assert cached < 1.25 < fetched
 
 
 @pytest.mark.process
