@@ -12,8 +12,9 @@ _OUTDATED_SHARE = 8  # one part in so many is left to the values that were repla
 # What Python takes besides the bytes themselves.
 _BATCH_OVERHEAD_BYTES = 700
 _PART_OVERHEAD_BYTES = 200
-_VALUE_OVERHEAD_BYTES = 500
-_FEW_VALUES = 1000  # theirs does not matter
+# A tiny value is nearly all overhead, so their number has a bound too: one for so many bytes.
+_BYTES_PER_VALUE = 1000
+_COUNT_MIN = 1000  # but so many may always be there
 
 type _Fragments = Mapping[int, Sequence[Buffer]]  # by index: that fragment of each value of a batch
 
@@ -41,7 +42,7 @@ class ValueCache:
         self.bytes_max = bytes_max
         self.size = 0
         self.misses = 0  # values that had to be fetched for clients
-        self._count_max = max(_FEW_VALUES, bytes_max // _VALUE_OVERHEAD_BYTES // 2)  # of tiny ones
+        self._count_max = max(_COUNT_MIN, bytes_max // _BYTES_PER_VALUE)
         self._entries: OrderedDict[bytes, bytes] = OrderedDict()
         # The sizes of those that were replaced, and not wanted since; oldest first.
         self._outdated: OrderedDict[bytes, int] = OrderedDict()
