@@ -14,7 +14,6 @@ from tests.compat.requests import put_op
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 MIB = 1 << 20
-VALUES = {b"k%03d" % number: random.Random(number).randbytes(MIB) for number in range(72)}
 
 
 def stubs(cluster, stack):
@@ -31,13 +30,14 @@ def stubs(cluster, stack):
     ids=["usual", "larger", "none"],
 )
 def test_values_are_fetched_again_unless_the_cache_has_room_for_all(flags, kept, fetched_again):
+    values = {b"k%03d" % number: random.Random(number).randbytes(MIB) for number in range(72)}
     with LocalCluster(3, flags=flags) as cluster, ExitStack() as stack:
         writer, reader, _ = stubs(cluster, stack)
-        for key, value in VALUES.items():
+        for key, value in values.items():
             writer.Put(pb.PutRequest(key=key, value=value), timeout=20)
         misses = []
         for _ in range(2):
-            for key, value in VALUES.items():
+            for key, value in values.items():
                 assert reader.Range(pb.RangeRequest(key=key), timeout=20).kvs[0].value == value
             misses.append(cluster.figure(cluster.names[1], "racos_value_cache_misses_total"))
         assert misses[1] - misses[0] == fetched_again

@@ -52,6 +52,13 @@ def test_the_small_values_of_a_batch_take_no_room_from_fragments():
     assert cache.fragments(0, 0, -1) == {1: bytes(1050)}
 
 
+def test_fragments_that_fill_their_frame_are_not_copied():
+    cache = ValueCache(4 * MIB)
+    (frame,) = Decoder().feed(b"".join(encode(b"header", [bytes(1500), *[bytes(30_000)] * 10])))
+    assert taken_by(lambda _: cache.put_fragments(0, {1: frame.blobs[1:]}), cache) < 30_000
+    assert cache.fragments(0, 9, -1) == {1: bytes(30_000)}
+
+
 def test_a_large_cache_keeps_no_more_fragments_than_the_usual_one():
     taken = taken_by(receiving(100, 200, MIB), ValueCache(1024 * MIB))
     assert FRAGMENTS_BYTES_MAX / 2 < taken < FRAGMENTS_BYTES_MAX * 1.1
