@@ -24,7 +24,9 @@ def test_it(part):
     with open("ran", "a") as ran:
         print(part, os.sched_getscheduler(0) == os.SCHED_IDLE, file=ran)
     if part == {sleeps!r}:
-        pathlib.Path("sleeper").symlink_to(f"/proc/{{os.getpid()}}")
+        # To a file: the pytest beside this one would look for tests in a directory, and in all
+        # that its links lead to.
+        pathlib.Path("sleeper").symlink_to(f"/proc/{{os.getpid()}}/stat")
         time.sleep(60)
     assert part != {fails!r}
 """
