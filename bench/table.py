@@ -106,8 +106,8 @@ def table_of(parts: Mapping[str, Comparison]) -> str:
     rule = "|---" * len(head) + "|"
     text = (
         f"{versions_text(parts.values())}, {nodes_text(last)}. Ratio: of the medians; range: of "
-        "the ratios of single repetitions; CPU: of all servers, microseconds per operation; "
-        "client: its share of all CPU, with Racos."
+        "the ratios of single repetitions; CPU: of all servers, microseconds per operation, the "
+        "median; client: its share of all CPU, with Racos."
     )
     return "\n".join([text, "", _line(head), rule, *lines, "", *_methods(parts), ""])
 
@@ -168,8 +168,10 @@ def _compared(case: Case, systems: Mapping[str, Summary], row: Row, nodes: int) 
 
 
 def _cpu(summary: Summary | None) -> str:
-    used = None if summary is None else summary.server_us
-    return "-" if used is None else f"{used:,.0f} us"
+    """The median, as in a row about CPU. In a mean, quick repetitions would weigh more."""
+    if summary is None or summary.server_us is None:
+        return "-"
+    return CPU.show(_median([CPU.of(each) for each in summary.measurements]))
 
 
 def _memory(case: Case, systems: Mapping[str, Summary]) -> tuple[str, ...]:
@@ -190,10 +192,11 @@ def _counted(case: Case, systems: Mapping[str, Summary]) -> Iterator[tuple[str, 
 def _plain(
     case: Case, text: str, figures: Mapping[str, float | None], show: str, wanted: str = ""
 ) -> tuple[str, ...]:
-    """A row of one figure for each system, without a range."""
+    """A row of one figure for each system, without a range. What is `wanted` is so of Racos's own
+    figure, and a ratio beside it would be taken for what was judged."""
     other = next((name for name in figures if name != RACOS), None)
     mine, theirs = figures.get(RACOS), figures.get(other or "")
-    share = _ratio(mine, theirs)
+    share = None if wanted else _ratio(mine, theirs)
     return (
         f"{case.full_text}: {text}",
         "-" if mine is None else show.format(mine),

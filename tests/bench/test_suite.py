@@ -86,6 +86,16 @@ def test_table_judges_what_is_wanted() -> None:
     assert text.startswith("racos 3.6.11 against etcd 3.6.11, 3 nodes. ")
 
 
+def test_table_has_one_figure_for_cpu_though_repetitions_differ() -> None:
+    repetitions = [
+        each
+        for count in (1000, 200, 200)
+        for each in of("put:256:100", count, count // 2, server_cpu_s=0.02)
+    ]
+    _, spent = rows_of(table_of({"puts": comparison(*repetitions)}), "256 B, 100 clients")
+    assert spent[2:4] == spent[7:9] == ["100 us", "200 us"]
+
+
 def test_table_names_every_version_that_was_measured() -> None:
     parts = {
         "puts": comparison(*of("put:256:100", 260, 200)),
@@ -125,8 +135,7 @@ def test_table_shows_growth_and_memory() -> None:
     (memory_row,) = rows_of(text, "per key")
     assert memory_row[2:7] == ["400 B", "400 B", "1", "-", "-"]
     (grown,) = rows_of(text, "beside 10,000 keys")
-    assert grown[2:4] == ["2.00 times", "2.00 times"]
-    assert grown[6] == "<= 1.2: no"
+    assert grown[2:7] == ["2.00 times", "2.00 times", "-", "-", "<= 1.2: no"]
 
 
 def test_table_shows_latencies_where_the_rate_is_given() -> None:
