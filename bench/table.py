@@ -192,8 +192,8 @@ def _counted(case: Case, systems: Mapping[str, Summary]) -> Iterator[tuple[str, 
 def _plain(
     case: Case, text: str, figures: Mapping[str, float | None], show: str, wanted: str = ""
 ) -> tuple[str, ...]:
-    """A row of one figure for each system, without a range. What is `wanted` is so of Racos's own
-    figure, and a ratio beside it would be taken for what was judged."""
+    """A row of one figure for each system, without a range. `wanted` judges Racos's own figure,
+    so such a row has no ratio, which would be taken for what was judged."""
     other = next((name for name in figures if name != RACOS), None)
     mine, theirs = figures.get(RACOS), figures.get(other or "")
     share = None if wanted else _ratio(mine, theirs)
@@ -211,7 +211,8 @@ def _plain(
 
 
 def _growth(comparison: Comparison) -> Iterator[tuple[str, ...]]:
-    """How the cost of an operation changes from the smallest store to the largest."""
+    """How the cost of an operation changes from the smallest store to the largest. In the mean: a
+    median would leave out the few windows in which the index is flushed."""
     levels: dict[tuple[str, int, int], list[Case]] = {}
     for case in comparison.summaries():
         if case.keys and case.items:
@@ -228,7 +229,7 @@ def _growth(comparison: Comparison) -> Iterator[tuple[str, ...]]:
             for system, summary in large.items()
             if system in small
         }
-        text = f"CPU of the nodes per operation, beside {min(map(_keys_of, cases)):,} keys"
+        text = f"mean CPU of the nodes per operation, beside {min(map(_keys_of, cases)):,} keys"
         yield _plain(max(cases, key=_keys_of), text, grown, "{:.2f} times", _FLAT)
 
 

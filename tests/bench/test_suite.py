@@ -96,6 +96,12 @@ def test_table_has_one_figure_for_cpu_though_repetitions_differ() -> None:
     assert spent[2:4] == spent[7:9] == ["100 us", "200 us"]
 
 
+def test_table_shows_no_cpu_where_none_was_measured() -> None:
+    parts = {"puts": comparison(*of("put:256:400", 200, 100, server_cpu_s=None))}
+    (row,) = rows_of(table_of(parts), "400 clients")
+    assert row[7:9] == ["-", "-"]
+
+
 def test_table_names_every_version_that_was_measured() -> None:
     parts = {
         "puts": comparison(*of("put:256:100", 260, 200)),
@@ -135,6 +141,7 @@ def test_table_shows_growth_and_memory() -> None:
     (memory_row,) = rows_of(text, "per key")
     assert memory_row[2:7] == ["400 B", "400 B", "1", "-", "-"]
     (grown,) = rows_of(text, "beside 10,000 keys")
+    assert "mean CPU" in grown[1]
     assert grown[2:7] == ["2.00 times", "2.00 times", "-", "-", "<= 1.2: no"]
 
 
