@@ -30,7 +30,7 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
-from racos.mvcc.lease import LeaseInfo
+from racos.mvcc.lease import LeaseInfo, LeaseTable
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
 
@@ -150,8 +150,12 @@ class Backend(Protocol):
     def lease(self, id_: int, with_keys: bool = True) -> LeaseInfo | None:
         """A lease as it stands here, at once; None if there is none."""
 
-    def leases(self) -> Sequence[int]:
-        """The ids of all leases here, the one that ends first in front."""
+    @property
+    def lease_table(self) -> LeaseTable:
+        """The leases here, to be read only. After a wait, ask for it again."""
+
+    def lease_deadlines(self) -> Iterable[tuple[float, int]]:
+        """Deadline and id of each lease that there is now; they may be read in steps."""
 
     def new_lease_id(self) -> int:
         """A random positive id that no lease has here."""

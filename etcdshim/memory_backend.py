@@ -35,7 +35,7 @@ from racos.mvcc.command import (
 )
 from racos.mvcc.digest import digest
 from racos.mvcc.errors import StoreError
-from racos.mvcc.lease import LeaseInfo
+from racos.mvcc.lease import LeaseInfo, LeaseTable
 from racos.mvcc.steps import Steps
 from racos.mvcc.store import Store
 from racos.mvcc.view import View
@@ -155,7 +155,15 @@ class MemoryBackend:
         remaining = max(0.0, self._deadlines[id_] - self._clock())
         return LeaseInfo(lease.ttl, remaining, tuple(lease.sorted_keys()) if with_keys else ())
 
+    @property
+    def lease_table(self) -> LeaseTable:
+        return self._store.leases
+
+    def lease_deadlines(self) -> Iterable[tuple[float, int]]:
+        return ((at, id_) for id_, at in self._deadlines.copy().items())
+
     def leases(self) -> Sequence[int]:
+        """For programs that use this class: all ids, the one that ends first in front."""
         return sorted(self._deadlines, key=self._deadlines.__getitem__)
 
     def new_lease_id(self) -> int:

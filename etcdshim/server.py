@@ -62,6 +62,7 @@ from racos.mvcc.command import (
     Txn,
     TxnResult,
 )
+from racos.mvcc.lease import LeaseTable
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
 from racos.node.allocator import keep_large_buffers
@@ -120,6 +121,7 @@ class NodeBackend:
         self.keep_alive: Callable[[int], asyncio.Future[int]] = node.keep_alive
         self.lease = node.lease
         self.leases: Callable[[], Sequence[int]] = node.leases
+        self.lease_deadlines: Callable[[], Iterable[tuple[float, int]]] = node.lease_deadlines
         self.new_lease_id: Callable[[], int] = node.new_lease_id
         self.cached: Callable[[CodedValue], bytes | None] = node.cached
         self.fetch: Callable[[CodedValue, Callable[[bytes | Exception], None]], None] = node.fetch
@@ -155,6 +157,10 @@ class NodeBackend:
     @property
     def dropped_revision(self) -> int:
         return self._node.dropped_revision
+
+    @property
+    def lease_table(self) -> LeaseTable:
+        return self._node.lease_table
 
     async def read_txn(self, request: Txn) -> Steps[TxnResult]:
         return await self._node.read_txn(request)

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import NamedTuple
 
 from etcdshim.accounts.access import Access
 from etcdshim.api import admission
 from etcdshim.api.header import Headers, check_call
+from etcdshim.api.long_lists import LongLists
 from etcdshim.api.long_work import others_first
 from etcdshim.api.quota import GRANT_BYTES, Quota
 from etcdshim.backend import Backend
@@ -17,6 +18,7 @@ from etcdshim.limits import Limits
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call, GrpcError, Stream
 from etcdshim.rpc.duplex import Duplex
+from racos.long_sort import sorted_parts
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
 from racos.mvcc.command import LeaseEndResult, LeaseGrant, LeaseGrantResult, LeaseRevoke
@@ -24,15 +26,31 @@ from racos.mvcc.errors import LeaseExists
 
 _DRAWS_MAX = 8  # ids tried for one grant; that a single random one is taken is next to impossible
 _MISSING = -1  # the TTL of a lease that does not exist
-_LEASES_PER_STEP = 4096  # of a list; a millisecond or two
 
 
 class LeaseService:
     """See etcd's Lease API. Times are whole seconds there."""
 
-    __slots__ = ("_access", "_backend", "_headers", "_is_closed", "_limits", "_quota", "_streams")
+    __slots__ = (
+        "_access",
+        "_backend",
+        "_headers",
+        "_is_closed",
+        "_limits",
+        "_lists",
+        "_quota",
+        "_streams",
+    )
 
-    def __init__(self, backend: Backend, limits: Limits, headers: Headers, access: Access) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        limits: Limits,
+        headers: Headers,
+        access: Access,
+        lists: LongLists | None = None,
+    ) -> None:
+        self._lists = lists or LongLists(backend)
         self._access = access
         self._backend = backend
         self._limits = limits
@@ -86,35 +104,49 @@ class LeaseService:
     ) -> pb.LeaseTimeToLiveResponse:
         check_call(call, self._backend)
         await self._catch_up()
-        if request.keys:
+        await self._demand_keys((), call)
+        if not request.keys:
+            return self._time_left(request.ID)
+        async with self._lists.place_for(len(self._keys_of(request.ID)), call):
             await admission.wait(call.deadline)
-        shown = (request.ID,) if request.keys else ()
-        await self._access.demand(call, lambda guard, who: guard.check_lease_keys(shown, who))
-        response = pb.LeaseTimeToLiveResponse(header=self._headers.current(), ID=request.ID)
-        lease = self._backend.lease(request.ID, request.keys)
+            await self._demand_keys((request.ID,), call)
+            response = self._time_left(request.ID)
+            async for keys in sorted_parts(list(self._keys_of(request.ID)), others_first):
+                response.keys.extend(keys)
+        return response
+
+    def _time_left(self, id_: int) -> pb.LeaseTimeToLiveResponse:
+        response = pb.LeaseTimeToLiveResponse(header=self._headers.current(), ID=id_)
+        lease = self._backend.lease(id_, with_keys=False)
         if lease is None:
             response.TTL = _MISSING
             return response
         # For etcd some time has always passed; the clock here goes by milliseconds.
         response.TTL = min(int(lease.remaining), max(lease.ttl - 1, 0))
         response.grantedTTL = lease.ttl
-        if request.keys:  # only then was the caller's right to them checked
-            response.keys.extend(lease.keys)
         return response
+
+    def _keys_of(self, id_: int) -> Collection[bytes]:
+        lease = self._backend.lease_table.get(id_)
+        return () if lease is None else lease.keys
 
     async def leases(self, _request: pb.LeaseLeasesRequest, call: Call) -> pb.LeaseLeasesResponse:
         check_call(call, self._backend)
         await self._catch_up()
-        await admission.wait(call.deadline)
-        leases = self._backend.leases
-        await self._access.demand(call, lambda guard, who: guard.check_lease_keys(leases(), who))
-        ids, response = leases(), pb.LeaseLeasesResponse(header=self._headers.current())
-        for start in range(0, len(ids), _LEASES_PER_STEP):
-            if start:
-                await others_first()
-            for id_ in ids[start : start + _LEASES_PER_STEP]:
-                response.leases.add().ID = id_
+        await self._demand_keys((), call)
+        async with self._lists.place_for(len(self._backend.lease_table), call):
+            await admission.wait(call.deadline)
+            response = pb.LeaseLeasesResponse(header=self._headers.current())
+            async for part in sorted_parts(self._backend.lease_deadlines(), others_first):
+                ids = [id_ for _, id_ in part]
+                await self._demand_keys(ids, call)
+                for id_ in ids:
+                    response.leases.add().ID = id_
         return response
+
+    async def _demand_keys(self, ids: Sequence[int], call: Call) -> None:
+        """Raise GrpcError unless the caller is known, and may read all keys of these leases."""
+        await self._access.demand(call, lambda guard, who: guard.check_lease_keys(ids, who))
 
     async def keep_alive(self, stream: Stream) -> None:
         """Serve one stream until its client closes it."""

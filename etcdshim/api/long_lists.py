@@ -90,6 +90,10 @@ class LongLists:
         is_long = request.range_end and self._backend.is_long(request)
         return self._take(self._keys(request), call) if is_long else nullcontext()
 
+    def place_for(self, items: int, call: Call) -> AbstractAsyncContextManager[None]:
+        """For a list of something else than versions, such as leases."""
+        return self._take(items, call) if items > KEYS_PER_STEP else nullcontext()
+
     def _take(self, keys: int, call: Call) -> AbstractAsyncContextManager[None]:
         return self._of(keys).take(call, keys if keys <= KEYS_PER_STEP else 1)
 

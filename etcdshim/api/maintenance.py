@@ -1,7 +1,7 @@
 """Maintenance: Status, Defragment, Hash, HashKV, MoveLeader and Downgrade."""
 
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from zlib import crc32
 
@@ -9,13 +9,15 @@ from etcdshim.accounts.access import Access
 from etcdshim.api.alarms import describe
 from etcdshim.api.catch_up import catch_up
 from etcdshim.api.header import Headers, check_call
-from etcdshim.api.long_work import fingerprint
+from etcdshim.api.long_work import fingerprint, others_first
 from etcdshim.backend import Backend
 from etcdshim.errors import Refusal, no_downgrade
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.asgi import Call
 from etcdshim.waiting import Places
+from racos.long_sort import sorted_parts
 from racos.mvcc.auth.guard import Guard
+from racos.mvcc.command import Alarm
 
 VERSION = "3.6.11"  # of etcd's API, which clients read to choose features
 STORAGE_VERSION = "3.6.0"
@@ -110,9 +112,9 @@ class MaintenanceService:
         """As HashKV now, with the alarms and which leases there are: everything replicated that
         does not change by itself."""
         async with self._turn_to_hash(call):
-            rest = [*sorted(self._backend.leases()), *self._backend.alarms()]
+            leases, alarms = self._backend.lease_table.ttls(), tuple(self._backend.alarms())
             work, revision = await fingerprint(self._backend, 0)
-        response = pb.HashResponse(hash=crc32(repr(rest).encode(), work.value))
+            response = pb.HashResponse(hash=await _with_rest(work.value, leases, alarms))
         self._headers.stamp(response.header, revision)
         return response
 
@@ -128,3 +130,13 @@ class MaintenanceService:
     def _is_learner(self) -> bool:
         own = self._backend.member_id
         return any(member.is_learner for member in self._backend.members() if member.id == own)
+
+
+async def _with_rest(crc: int, leases: Iterable[tuple[int, int]], alarms: Sequence[Alarm]) -> int:
+    """The CRC goes on over one list, as Python writes it: the ids in order, then the alarms.
+    Members of all versions have to agree on it."""
+    crc, comma = crc32(b"[", crc), ""
+    async for ids in sorted_parts((id_ for id_, _ in leases), others_first):
+        crc, comma = crc32((comma + ", ".join(map(repr, ids))).encode(), crc), ", "
+    end = comma + ", ".join(map(repr, alarms)) if alarms else ""
+    return crc32(f"{end}]".encode(), crc)

@@ -70,7 +70,7 @@ class Services:
         self._plain = plain_routes(backend, limits, headers, access, self._kv)
         self._watch = WatchService(backend, limits, headers, access)
         self.watchers = self._watch.count
-        self._lease = LeaseService(backend, limits, headers, access)
+        self._lease = LeaseService(backend, limits, headers, access, self._kv.lists)
         self._maintenance = MaintenanceService(backend, headers, access)
         self._alarms = AlarmService(backend, headers, access)
         self._snapshot = SnapshotService(backend, headers, access)

@@ -83,14 +83,9 @@ class SnapshotService:
     def _facts(self) -> Facts:
         backend = self._backend
         status = backend.status()
-        ttls = []
-        for id_ in backend.leases():
-            lease = backend.lease(id_, with_keys=False)
-            assert lease is not None, "nothing runs between the list and this"
-            ttls.append((id_, lease.ttl))
         return Facts(
             compact_revision=backend.compact_revision,
-            leases=ttls,
+            leases=backend.lease_table.ttls(),
             alarms=backend.alarms(),
             members=[MemberFacts(*member[:4]) for member in backend.members()],
             applied_index=status.applied_index,

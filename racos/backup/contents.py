@@ -25,6 +25,7 @@ __all__ = [
     "encoded_size",
     "entries",
     "revision_key",
+    "unsorted_entries",
 ]
 
 SCHEMA_VERSION = "3.5.0"
@@ -103,11 +104,12 @@ def encoded_size(kv: KeyValue) -> int:
 
 
 def entries(bucket: bytes, facts: Facts) -> Iterator[tuple[bytes, bytes]]:
-    """The entries of a bucket other than that of keys, in key order."""
-    return iter(sorted(_entries(bucket, facts)))
+    """For programs that use this module: as `unsorted_entries`, in key order."""
+    return iter(sorted(unsorted_entries(bucket, facts)))
 
 
-def _entries(bucket: bytes, facts: Facts) -> Iterable[tuple[bytes, bytes]]:
+def unsorted_entries(bucket: bytes, facts: Facts) -> Iterable[tuple[bytes, bytes]]:
+    """Of a bucket other than that of keys. Where they may be many, each is made when it is read."""
     match bucket:
         case b"alarm":
             return [(_alarm(alarm), b"") for alarm in facts.alarms]
@@ -115,13 +117,13 @@ def _entries(bucket: bytes, facts: Facts) -> Iterable[tuple[bytes, bytes]]:
             enabled, revision = facts.accounts[:2]
             return [(b"authEnabled", bytes([enabled])), (b"authRevision", _NUMBER.pack(revision))]
         case b"authRoles":
-            return [role_entry(*role) for role in facts.accounts.roles]
+            return (role_entry(*role) for role in facts.accounts.roles)
         case b"authUsers":
-            return [user_entry(*user) for user in facts.accounts.users]
+            return (user_entry(*user) for user in facts.accounts.users)
         case b"cluster":
             return [(b"clusterVersion", SCHEMA_VERSION.encode())]
         case b"lease":
-            return [_lease(*lease) for lease in facts.leases]
+            return (_lease(*lease) for lease in facts.leases)
         case b"members":
             return [(b"%x" % member.id, _member(member)) for member in facts.members]
         case b"meta":

@@ -2,8 +2,8 @@
 
 Nothing is copied first: the view keeps what the file needs, large values are fetched and verified a
 few at a time, and the work is done in steps of about a millisecond between which everything else
-goes on. Held at once are the names of the versions, one group of values (a few, between distant
-members), and one open page per level of the tree.
+goes on. Held at once are the names of the versions, the leases and users, one group of values (a
+few, between distant members), and one open page per level of the tree.
 """
 
 import asyncio
@@ -21,11 +21,12 @@ from racos.backup.contents import (
     Facts,
     encode_version,
     encoded_size,
-    entries,
     revision_key,
+    unsorted_entries,
 )
 from racos.backup.sorting import Named, Sorting
 from racos.backup.writer import Layout, Size, Writer
+from racos.long_sort import sorted_parts
 from racos.mvcc.command import CodedValue, KeyValue
 from racos.mvcc.encoding import decode_records
 from racos.mvcc.view import View
@@ -70,6 +71,7 @@ class Snapshot:
         # What is looked up together, in the order of the file, packed: the places of the versions
         # within their revisions, and their names for the view.
         self._groups: list[bytes] = []
+        self._others: dict[bytes, list[bytes]] = {}  # by bucket: what is no version, packed too
         self._ghost: bytes | None = None  # the key of the current revision, if it has no change
         self._size: Size | None = None
 
@@ -92,8 +94,11 @@ class Snapshot:
             layout.begin_bucket(bucket)
             if bucket == KEYS:
                 await self._lay_out(names, layout)
-            for key, value in self._entries(bucket):
-                layout.add_length(key, len(value))
+            self._others[bucket] = []
+            async for part in sorted_parts(self._entries(bucket), self._pause):
+                keys, values = zip(*part, strict=True)
+                layout.add_lengths(keys, map(len, values))
+                self._others[bucket].append(marshal.dumps((keys, values)))
         self._size = layout.finish()
 
     async def blocks(self) -> AsyncGenerator[bytes]:
@@ -117,7 +122,7 @@ class Snapshot:
 
     def close(self) -> None:
         self._pipeline.close()
-        self._groups = []
+        self._groups, self._others = [], {}
         self._view.close()
 
     async def _sort(self) -> Sorting:
@@ -150,7 +155,7 @@ class Snapshot:
     def _entries(self, bucket: bytes) -> Iterable[tuple[bytes, bytes]]:
         """All that are not versions."""
         if bucket != KEYS:
-            return entries(bucket, self._facts)
+            return unsorted_entries(bucket, self._facts)
         return [(self._ghost, GHOST)] if self._ghost else []
 
     async def _pages(self) -> AsyncGenerator[bytes]:
@@ -163,8 +168,10 @@ class Snapshot:
                     await self._add(writer, group)
                     yield b"".join(writer.take())
                     await self._pause()
-            for key, value in self._entries(bucket):
-                writer.add(key, value)
+            for packed in self._others[bucket]:
+                writer.add_all(*marshal.loads(packed))
+                yield b"".join(writer.take())
+                await self._pause()
         writer.finish()
         yield b"".join(writer.take())
 

@@ -11,7 +11,7 @@ the lease exists. (A state that comes from elsewhere may name some that do not; 
 granted under such an id later does not hold those keys.)
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from racos.mvcc.encoding import (
@@ -26,6 +26,7 @@ from racos.mvcc.encoding import (
     lease_id,
     lease_key,
 )
+from racos.mvcc.lazy import Lazy
 from racos.mvcc.shelf import Shelf
 from racos.mvcc.sums import Sums, entry_hash
 
@@ -84,6 +85,11 @@ class LeaseTable:
 
     def get(self, id_: int) -> Lease | None:
         return self._leases.get(id_)
+
+    def ttls(self) -> Sequence[tuple[int, int]]:
+        """Id and TTL of each lease that there is now. They may be read much later, and in steps."""
+        leases = list(self._leases.values())
+        return Lazy(len(leases), lambda part: [(each.id, each.ttl) for each in leases[part]])
 
     def grant(self, id_: int, ttl: int) -> None:
         """Add a lease that does not exist yet."""

@@ -51,7 +51,7 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.mvcc.compared import Compared, groups
-from racos.mvcc.lease import LeaseInfo
+from racos.mvcc.lease import LeaseInfo, LeaseTable
 from racos.mvcc.members.commands import MemberUpdate
 from racos.mvcc.steps import Steps
 from racos.mvcc.view import View
@@ -562,8 +562,15 @@ class Node:
         """A lease as it stands here; None if there is none."""
         return self.driver.leases.info(id_, with_keys)
 
+    @property
+    def lease_table(self) -> LeaseTable:
+        return self.driver.store.leases
+
+    def lease_deadlines(self) -> Iterable[tuple[float, int]]:
+        return self.driver.leases.clock.deadlines()
+
     def leases(self) -> list[int]:
-        """The ids of all leases, the one that ends first in front."""
+        """For programs that use this class: all ids, the one that ends first in front."""
         return self.driver.leases.clock.by_expiry()
 
     def new_lease_id(self) -> int:

@@ -351,7 +351,7 @@ class _Run:
         members = [MemberFacts(*each[:4]) for each in self._base.identity.members if each.id]
         return Facts(
             compact_revision=store.compact_revision,
-            leases=[(lease.id, lease.ttl) for lease in store.leases],
+            leases=store.leases.ttls(),
             alarms=list(store.alarms),
             members=members,
             applied_index=self._state.position + 1,

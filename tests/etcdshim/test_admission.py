@@ -140,12 +140,3 @@ async def test_of_many_watchers_that_are_behind_a_few_catch_up_in_a_turn():
             return sum(client.stream.answers.qsize() == 2 for client in clients)
 
         assert max(await in_each_turn(caught_up, MANY)) <= PER_TURN
-
-
-async def test_others_go_on_while_many_leases_are_listed():
-    server = await filled(0)
-    for id_ in range(1, 10_000):
-        await server.call(LEASE + "LeaseGrant", pb.LeaseGrantRequest(ID=id_, TTL=60))
-    call = asyncio.ensure_future(READS["leases"](server))
-    assert len(await in_each_turn(call.done, 1)) > 4
-    assert [each.ID for each in call.result().leases] == list(range(1, 10_000))

@@ -8,6 +8,7 @@ import argparse
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ProcessPoolExecutor
+from itertools import batched
 from multiprocessing import get_context
 from typing import NamedTuple
 
@@ -72,6 +73,12 @@ class Asker:
         request = pb.LeaseTimeToLiveRequest(ID=LEASE, keys=True)
         LeaseStub(self._connection).LeaseTimeToLive(request, timeout=PATIENCE_SECONDS)
 
+    def leases(self) -> None:
+        LeaseStub(self._connection).LeaseLeases(pb.LeaseLeasesRequest(), timeout=PATIENCE_SECONDS)
+
+    def hash(self) -> None:
+        MaintenanceStub(self._connection).Hash(pb.HashRequest(), timeout=PATIENCE_SECONDS)
+
     def delete(self, *, prev_kv: bool = False) -> None:
         request = pb.DeleteRangeRequest(**ALL, prev_kv=prev_kv)
         self._kv.DeleteRange(request, timeout=PATIENCE_SECONDS)
@@ -96,6 +103,7 @@ class Asker:
 class Case(NamedTuple):
     ask: Callable[[Asker], None]
     is_fresh: bool = False  # it needs a new cluster, as the one before has lost its keys
+    has_leases: bool = False  # that cluster has as many leases as keys
 
 
 CASES = {
@@ -117,6 +125,9 @@ CASES = {
         lambda asker: asker.delete(prev_kv=True), is_fresh=True
     ),
     "the end of a lease": Case(Asker.revoke, is_fresh=True),
+    "a list of all leases": Case(Asker.leases, is_fresh=True, has_leases=True),
+    "a hash with them": Case(Asker.hash),
+    "a snapshot with them": Case(Asker.snapshot),
     "800 pages at once": Case(Asker.many_lists, is_fresh=True),
     "500 transactions at once": Case(Asker.many_transactions),
     "500 puts for 1,000 watchers": Case(Asker.many_watchers),
@@ -134,6 +145,15 @@ def fill(endpoint: str, keys: int, size: int) -> int:
                 put.key, put.value, put.lease = b"many/%08d" % number, bytes(size), LEASE
             answer = KVStub(connection).Txn(request, timeout=PATIENCE_SECONDS)
     return answer.header.revision
+
+
+def grant(endpoint: str, leases: int) -> None:
+    request = pb.LeaseGrantRequest(TTL=3600)
+    with channel(endpoint) as connection:
+        begin = LeaseStub(connection).LeaseGrant.future
+        for some in batched(range(leases), 500, strict=False):
+            for call in [begin(request, timeout=PATIENCE_SECONDS) for _ in some]:
+                call.result()
 
 
 def ask(endpoint: str, name: str, revision: int) -> None:
@@ -175,6 +195,8 @@ def main() -> None:
             with EtcdCluster(etcd=options.etcd) if options.etcd else LocalCluster() as cluster:
                 endpoint = cluster.endpoints()[0]
                 revision = other.submit(fill, endpoint, options.keys, options.size).result()
+                if CASES[names[0]].has_leases:
+                    other.submit(grant, endpoint, options.keys).result()
                 time.sleep(AFTERMATH_SECONDS)
                 for name in names:
                     waited = longest_wait(other, endpoint, name, revision)

@@ -21,7 +21,7 @@ too, once it is applied, and until then an expiry names a renewal that is not th
 so, every lease gets its full TTL again. A replica that was restarted always does that.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from heapq import heapify, heappop, heappush
 from math import inf
 from typing import NamedTuple
@@ -163,9 +163,14 @@ class LeaseClock:
         """Whether a tick may have something to do."""
         return bool(self._heap) and self._heap[0][0] <= now
 
+    def deadlines(self) -> Iterator[tuple[float, int]]:
+        """Deadline and id of each lease that there is now. One that is renewed before it is read
+        has the later deadline."""
+        return ((deadline.at, id_) for id_, deadline in self._deadlines.copy().items())
+
     def by_expiry(self) -> list[int]:
         """The ids of all leases, the one that ends first in front."""
-        return sorted(self._deadlines, key=lambda id_: (self._deadlines[id_].at, id_))
+        return [id_ for _, id_ in sorted(self.deadlines())]
 
     def had_quorum_for(self, seconds: float, now: float) -> bool:
         """Whether leases could be renewed here all that time."""

@@ -1,0 +1,170 @@
+"""Calls that go through all leases, or all keys of one: others go on meanwhile, and the answer is
+that of one moment. Work is counted in lines of Python, so a busy machine says the same as a quiet
+one."""
+
+import asyncio
+import random
+import sys
+from zlib import crc32
+
+import pytest
+
+from etcdshim.api.long_lists import AT_ONCE
+from etcdshim.api.services import Services
+from etcdshim.memory_backend import MemoryBackend
+from etcdshim.pb import rpc_pb2 as pb
+from racos.backup.source import Source
+from racos.mvcc.command import LeaseGrant, LeaseRevoke, Put
+from tests.backup.files import save
+from tests.etcdshim.fakes import FakeStream, Server
+from tests.etcdshim.test_auth import DENIED, NOBODY, Guarded
+
+MANY = 12_000
+LINES_MAX = 15_000  # of a turn: a few milliseconds
+LIST = "/etcdserverpb.Lease/LeaseLeases"
+
+
+async def with_leases(count=MANY):
+    """And their TTLs by id, the one that ends first in front."""
+    backend, source = MemoryBackend(clock=lambda: 0.0), random.Random(1)
+    ttls = {source.randrange(-(1 << 63), 1 << 63): 60 + number for number in range(count)}
+    for id_ in source.sample(list(ttls), count):
+        await backend.propose(LeaseGrant(id_, ttls[id_]))
+    return Server(backend, Services(backend)), ttls
+
+
+async def counted(work):
+    """Its result, and the lines of the longest turn."""
+    lines = [0]
+
+    def count(_frame, event, _argument):
+        lines[-1] += event == "line"
+        return count
+
+    before, task = sys.gettrace(), asyncio.ensure_future(work)
+    sys.settrace(count)
+    try:
+        while not task.done():
+            await asyncio.sleep(0)
+            lines.append(0)
+    finally:
+        sys.settrace(before)
+    return task.result(), max(lines)
+
+
+async def listed(server):
+    return [each.ID for each in (await server.call(LIST, pb.LeaseLeasesRequest())).leases]
+
+
+async def hashed(server):
+    return (await server.call("/etcdserverpb.Maintenance/Hash", pb.HashRequest())).hash
+
+
+async def backed_up(server):
+    stream = FakeStream()
+    stream.requests.put_nowait(pb.SnapshotRequest())
+    await server.services.routes()["/etcdserverpb.Maintenance/Snapshot"].handler(stream)
+    return [stream.answers.get_nowait() for _ in range(stream.answers.qsize())]
+
+
+def leases_of(answers, folder):
+    data = b"".join(pb.SnapshotResponse.FromString(each).blob for each in answers)
+    with Source(save(folder / "backup.db", data)) as source:
+        return dict(source.state().leases)
+
+
+async def test_their_list_takes_short_turns():
+    server, ttls = await with_leases()
+    ids, lines = await counted(listed(server))
+    assert ids == list(ttls)
+    assert lines < LINES_MAX
+
+
+async def test_a_backup_of_them_takes_short_turns(tmp_path):
+    server, ttls = await with_leases()
+    answers, lines = await counted(backed_up(server))
+    assert leases_of(answers, tmp_path) == ttls
+    assert lines < LINES_MAX
+
+
+async def test_their_hash_takes_a_turn_for_each_thousand():
+    """To sort them at once would take no line."""
+    server, _ = await with_leases()
+    call, turns = asyncio.ensure_future(hashed(server)), 0
+    while not call.done():
+        await asyncio.sleep(0)
+        turns += 1
+    call.result()
+    assert turns > MANY // 1000
+
+
+@pytest.mark.parametrize("has_alarm", [False, True])
+@pytest.mark.parametrize("count", [0, 1, 3000])
+async def test_their_hash_is_that_of_earlier_versions(count, has_alarm):
+    """Members are compared while some of them are upgraded."""
+    server, ttls = await with_leases(count)
+    if has_alarm:
+        alarm = pb.AlarmRequest(action="ACTIVATE", memberID=5, alarm="NOSPACE")
+        await server.call("/etcdserverpb.Maintenance/Alarm", alarm)
+    keys = await server.call("/etcdserverpb.Maintenance/HashKV", pb.HashKVRequest())
+    rest = [*sorted(ttls), *server.backend.alarms()]
+    assert len(rest) == count + has_alarm
+    assert await hashed(server) == crc32(repr(rest).encode(), keys.hash)
+
+
+@pytest.mark.parametrize("ask", [listed, hashed, backed_up])
+async def test_those_that_come_and_go_meanwhile_change_nothing(ask):
+    server, ttls = await with_leases(5000)
+    expected, call = await ask(server), asyncio.ensure_future(ask(server))
+    for _ in range(4):
+        await asyncio.sleep(0)
+    assert not call.done()
+    for id_ in list(ttls)[::7]:
+        await server.backend.propose(LeaseRevoke(id_))
+        await server.backend.propose(LeaseGrant(id_ // 2, 5))
+    assert await call == expected
+
+
+async def test_the_keys_of_one_are_those_of_a_moment_and_in_order():
+    server, (id_,) = await with_leases(1)
+    keys = [b"%05d" % number for number in range(5000)]
+    for key in keys:
+        await server.backend.propose(Put(key, b"", id_))
+    request = pb.LeaseTimeToLiveRequest(ID=id_, keys=True)
+    call = asyncio.ensure_future(server.call("/etcdserverpb.Lease/LeaseTimeToLive", request))
+    for _ in range(4):
+        await asyncio.sleep(0)
+    assert not call.done()
+    await server.backend.propose(LeaseRevoke(id_))
+    assert list((await call).keys) == keys
+
+
+async def test_of_many_lists_a_few_are_in_memory_at_a_time():
+    server, ttls = await with_leases(3000)
+    calls = [asyncio.ensure_future(listed(server)) for _ in range(AT_ONCE + 3)]
+    waiting = 0
+    while not any(call.done() for call in calls):
+        await asyncio.sleep(0)
+        waiting = max(waiting, server.services.waiting()["list"])
+    assert waiting == 3
+    assert await asyncio.gather(*calls) == [list(ttls)] * len(calls)
+
+
+async def test_a_user_gets_their_list_only_with_the_right_to_the_keys_of_the_last_one_too():
+    server, ttls = await with_leases()
+    server = Guarded(backend=server.backend)
+    await server.backend.propose(Put(b"secret", b"", list(ttls)[-1]))
+    await server.set_up()
+    root, ann = await server.log_in("root"), await server.log_in("ann")
+    for id_ in (2, 3):  # which have other keys that she may not read
+        await server.ask("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=id_), token=root)
+    asked = "Lease/LeaseLeases", pb.LeaseLeasesRequest()
+    assert await server.refusal(*asked, token=ann) == DENIED
+    refusal, lines = await counted(server.refusal(*asked))
+    assert refusal == NOBODY
+    assert lines < 1000  # nothing is sorted for a stranger
+    await server.ask("KV/DeleteRange", pb.DeleteRangeRequest(key=b"secret"), token=root)
+    answer, lines = await counted(server.ask(*asked, token=ann))
+    assert len(answer.leases) == MANY + 1
+    assert lines < LINES_MAX
+    server.services.close()
