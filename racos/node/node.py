@@ -303,7 +303,9 @@ class Node:
         # What was replayed stays: collections need not look at it again.
         gc.collect()
         gc.freeze()
-        gc.set_threshold(20_000, 20, 50)
+        # The first two, multiplied, are about how many objects one pause looks at, where many new
+        # ones stay: 400,000 took as long as others wait before they suspect a member.
+        gc.set_threshold(20_000, 3, 100)
         if self._data.room.is_short:  # later only changes are told
             self._tell_room()
         self._on_timer()
