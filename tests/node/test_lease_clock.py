@@ -27,6 +27,7 @@ from racos.node.requests.lease_clock import (
     steward,
 )
 from racos.node.requests.leases import BarrierReply, Leases, Ports
+from tests.mvcc.test_long_steps import counted
 from tests.node.cluster import Outcome
 
 TICK = 0.005
@@ -238,10 +239,41 @@ def test_the_heap_does_not_grow_with_leases_that_came_and_went() -> None:
     for id_ in range(1, 5000):
         world.grant(id_, ttl=1000)
         world.store.apply(LeaseRevoke(id_))
-    assert len(world.leases.clock._heap) <= STALE_ENTRIES_MAX + 1
+        assert world.leases.clock.entries <= STALE_ENTRIES_MAX + 3
     world.grant(9999)
     world.tick(2.0 + COVER_SECONDS + 2 * TICK)
     assert world.attempts() == [LeaseExpire(9999, 5000)]
+
+
+def test_no_grant_goes_through_all_leases_however_many_came_and_went():
+    world, live = World(), 3000
+    for id_ in range(1, live + 1):
+        world.grant(id_, ttl=1000)
+
+    def come_and_go():
+        for id_ in range(live + 1, 2 * (live + STALE_ENTRIES_MAX)):
+            world.grant(id_, ttl=1000)
+            world.store.apply(LeaseRevoke(id_))
+            yield
+
+    assert counted(come_and_go())[1] < live / 3
+
+
+@pytest.mark.parametrize("gone", range(STALE_ENTRIES_MAX, 2 * STALE_ENTRIES_MAX, 50))
+def test_leases_end_in_order_and_in_time_while_those_that_went_are_cleared_away(gone):
+    world, ids = World(), range(1, 101)
+    for id_ in ids:
+        world.grant(id_)
+        world.now += TICK / 100
+    world.store.apply(LeaseRenew((50,)))
+    for id_ in range(1000, 1000 + gone):
+        world.grant(id_, ttl=id_ % 2 or 1000)
+        world.store.apply(LeaseRevoke(id_))
+    world.grant(999, ttl=1)
+    world.tick(1.0 + COVER_SECONDS + 2 * TICK)
+    assert [command.id for command in world.apply()] == [999]
+    world.tick(1.0)
+    assert [command.id for command in world.apply()] == [*ids[:49], *ids[50:], 50]
 
 
 def test_rate_and_number_of_expiries_are_bounded() -> None:

@@ -22,7 +22,7 @@ so, every lease gets its full TTL again. A replica that was restarted always doe
 """
 
 from collections.abc import Callable, Iterator
-from heapq import heapify, heappop, heappush
+from heapq import heappop, heappush
 from math import inf
 from typing import NamedTuple
 
@@ -43,6 +43,7 @@ EXPIRIES_IN_FLIGHT_MAX = 1000
 LOOKS_PER_TICK = 500  # deadlines looked at, so that no tick takes long
 STALE_ENTRIES_MAX = 1000  # in the heap beyond as many as there are leases
 
+_CLEARED_PER_PUSH = 4  # entries of the old heap: it is empty long before the new one is full
 _DOUBLINGS_MAX = 16  # after some hours of attempts the power would be too large for a float
 _MIX = 0x9E3779B97F4A7C15  # odd: an id's every bit reaches the high bits of the product
 _MASK = (1 << 64) - 1
@@ -75,7 +76,8 @@ class LeaseClock:
     """Deadlines of all leases of `table`. Times are those of the node's clock, in seconds.
 
     A renewal only moves the deadline; the heap's entry follows when its old time comes. So each
-    lease has one entry, however often it is renewed.
+    lease has one entry, however often it is renewed. That of a revoked one stays behind. When such
+    are many, a new heap begins, and each grant clears a few entries of the old one.
     """
 
     __slots__ = (
@@ -90,6 +92,7 @@ class LeaseClock:
         "_heap",
         "_live",
         "_me",
+        "_old_heap",
         "_steady_since",
         "_submit",
         "_table",
@@ -114,6 +117,7 @@ class LeaseClock:
         self._ask = ask
         self._deadlines: dict[int, _Deadline] = {}
         self._heap: list[tuple[float, int]] = []
+        self._old_heap: list[tuple[float, int]] = []
         self._allowance = float(EXPIRIES_AT_ONCE)
         self._ticked_at = now
         self._away_since: float | None = -inf  # until the first contact with a quorum
@@ -161,7 +165,13 @@ class LeaseClock:
 
     def is_due(self, now: float) -> bool:
         """Whether a tick may have something to do."""
-        return bool(self._heap) and self._heap[0][0] <= now
+        heap = self._first_heap() if self._old_heap else self._heap  # mostly no call
+        return bool(heap) and heap[0][0] <= now
+
+    @property
+    def entries(self) -> int:
+        """How many times are kept to look at a lease, those of leases that went too."""
+        return len(self._heap) + len(self._old_heap)
 
     def deadlines(self) -> Iterator[tuple[float, int]]:
         """Deadline and id of each lease that there is now. One that is renewed before it is read
@@ -225,9 +235,9 @@ class LeaseClock:
 
     def _expire_due(self, now: float, live: int) -> None:
         heap, looks = self._heap, LOOKS_PER_TICK
-        while heap and heap[0][0] <= now and looks and self._may_propose():
+        while self.is_due(now) and looks and self._may_propose():
             looks -= 1
-            queued, id_ = heappop(heap)
+            queued, id_ = heappop(self._first_heap())
             deadline = self._deadlines.get(id_)
             if deadline is None or deadline.queued != queued:
                 continue
@@ -268,14 +278,19 @@ class LeaseClock:
             deadline.attempts = 0
 
     def _push(self, at: float, id_: int) -> None:
-        if len(self._heap) >= 2 * len(self._deadlines) + STALE_ENTRIES_MAX:
-            self._rebuild_heap()  # the new entry's deadline is known already
-        else:
-            heappush(self._heap, (at, id_))
+        old, deadlines = self._old_heap, self._deadlines
+        for _ in range(min(len(old), _CLEARED_PER_PUSH)):
+            entry = queued, other = old.pop()  # without its last entry a heap is still one
+            if other in deadlines and deadlines[other].queued == queued:
+                heappush(self._heap, entry)
+        heappush(self._heap, (at, id_))
+        if not old and len(self._heap) > 2 * len(deadlines) + STALE_ENTRIES_MAX:
+            self._heap, self._old_heap = [], self._heap
 
-    def _rebuild_heap(self) -> None:
-        self._heap = [(deadline.queued, id_) for id_, deadline in self._deadlines.items()]
-        heapify(self._heap)
+    def _first_heap(self) -> list[tuple[float, int]]:
+        """The one with the earliest entry."""
+        heap, old = self._heap, self._old_heap
+        return old if old and (not heap or old[0] < heap[0]) else heap
 
 
 class _Expiry:

@@ -105,8 +105,8 @@ QUEUES = (
     Queue("expiries", lambda d: d.leases.clock.in_flight, lambda _d: EXPIRIES_IN_FLIGHT_MAX),
     Queue(
         "lease deadlines",
-        lambda d: len(d.leases.clock._heap),
-        lambda d: 2 * len(d.leases.clock._deadlines) + STALE_ENTRIES_MAX,
+        lambda d: d.leases.clock.entries,
+        lambda d: 2 * len(d.leases.clock._deadlines) + STALE_ENTRIES_MAX + 1,
     ),
 )
 
