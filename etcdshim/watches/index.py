@@ -1,18 +1,20 @@
-"""Which watchers does a key concern? The answer costs the matches, not the watchers.
+"""Which watchers does a key concern? The answer costs the matches, and little for the others.
 
-Watchers of one key sit in a dict. Watchers of a range are grouped by equal span; spans that end are
-kept in an array ordered by start which carries, for each subtree of its implicit balanced tree, the
-greatest end (an interval tree without nodes); spans without an end are ordered by start, and all up
-to the key match. New spans wait in a short list, so that a rebuild serves many of them.
+Watchers of one key sit in a dict. Watchers of a range are grouped by equal span. Spans without an
+end are ordered by start, and all up to the key match. Those that end are in order too, in short
+blocks, and only the blocks that reach beyond the key are looked into. A span that comes or goes
+changes its own block alone.
 """
 
-from bisect import bisect_right, insort
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator
+from operator import itemgetter
 
 # (first key, end): end None is the first key alone, b"" is no end at all.
 type Span = tuple[bytes, bytes | None]
 
-_FRESH_MIN = 32  # new spans looked through one by one before a rebuild
+_BLOCK_MAX = 256  # a key costs a comparison for each block, and each span of a few blocks
+_END = itemgetter(1)
 
 
 class WatcherIndex[W]:
@@ -24,7 +26,7 @@ class WatcherIndex[W]:
         self._keys: dict[bytes, dict[W, None]] = {}
         self._open: dict[bytes, dict[W, None]] = {}
         self._open_starts: list[bytes] = []
-        self._spans: _SpanTree[W] = _SpanTree()
+        self._spans: _SpanBlocks[W] = _SpanBlocks()
 
     def add(self, span: Span, watcher: W) -> None:
         start, end = span
@@ -65,7 +67,7 @@ class WatcherIndex[W]:
         return found
 
 
-def _discard[W](groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> bool:
+def _discard[N, W](groups: dict[N, dict[W, None]], name: N, watcher: W) -> bool:
     """Remove a watcher from a group; True when that was its last and the group is gone."""
     group = groups.get(name)
     if group is None or watcher not in group:
@@ -77,74 +79,58 @@ def _discard[W](groups: dict[bytes, dict[W, None]], name: bytes, watcher: W) -> 
     return True
 
 
-class _SpanTree[W]:
-    """Spans with an end. Groups that ran empty stay in the tree until the next rebuild."""
+class _SpanBlocks[W]:
+    """Spans with an end, in order. No block is empty."""
 
-    __slots__ = ("_empty", "_fresh", "_greatest_ends", "_groups", "_tree")
+    __slots__ = ("_blocks", "_bounds", "_groups", "_reaches")
 
     def __init__(self) -> None:
         self._groups: dict[tuple[bytes, bytes], dict[W, None]] = {}
-        self._fresh: list[tuple[bytes, bytes, dict[W, None]]] = []
-        self._tree: list[tuple[bytes, bytes, dict[W, None]]] = []  # by start
-        self._greatest_ends: list[bytes] = []  # of the subtree whose root is at that place
-        self._empty = 0
+        self._blocks: list[list[tuple[bytes, bytes, dict[W, None]]]] = []
+        self._bounds: list[tuple[bytes, bytes]] = []  # where each block but the first begins
+        self._reaches: list[bytes] = []  # the greatest end in each block
 
     def add(self, start: bytes, end: bytes, watcher: W) -> None:
         group = self._groups.get((start, end))
         if group is None:
             group = self._groups[start, end] = {}
-            self._fresh.append((start, end, group))
-            if len(self._fresh) > _FRESH_MIN + len(self._tree) // 8:
-                self._rebuild()
+            self._insert(start, end, group)
         group[watcher] = None
 
     def discard(self, start: bytes, end: bytes, watcher: W) -> None:
-        group = self._groups.get((start, end))
-        if group is None or watcher not in group:
-            return
-        del group[watcher]
-        if not group:
-            del self._groups[start, end]
-            self._empty += 1
-            if self._empty > _FRESH_MIN + len(self._groups):
-                self._rebuild()
+        if _discard(self._groups, (start, end), watcher):
+            self._remove(start, end)
 
     def collect(self, key: bytes, found: list[dict[W, None]]) -> None:
-        for start, end, group in self._fresh:
-            if start <= key < end and group:
-                found.append(group)
-        pending = [(0, len(self._tree))] if self._tree else []
-        while pending:
-            low, high = pending.pop()
-            if low >= high:
-                continue
-            middle = (low + high) // 2
-            if self._greatest_ends[middle] <= key:
-                continue
-            pending.append((low, middle))
-            start, end, group = self._tree[middle]
-            if start <= key:
-                if key < end and group:
-                    found.append(group)
-                pending.append((middle + 1, high))
+        if not self._blocks:
+            return
+        above = (key + b"\0",)  # the spans from here on begin too late
+        for place, reach in enumerate(self._reaches[: bisect_left(self._bounds, above) + 1]):
+            if key < reach:
+                block = self._blocks[place]
+                begun = block[: bisect_left(block, above)]
+                found += [group for _, end, group in begun if key < end]
 
-    def _rebuild(self) -> None:
-        self._tree = sorted(
-            ((start, end, group) for (start, end), group in self._groups.items()),
-            key=lambda item: item[0],
-        )
-        self._fresh.clear()
-        self._empty = 0
-        self._greatest_ends = [b""] * len(self._tree)
-        self._measure(0, len(self._tree))
+    def _insert(self, start: bytes, end: bytes, group: dict[W, None]) -> None:
+        if not self._blocks:
+            self._blocks, self._reaches = [[]], [end]
+        place = bisect_right(self._bounds, (start, end))
+        block = self._blocks[place]
+        insort(block, (start, end, group))  # spans differ, so no groups are compared
+        self._reaches[place] = max(self._reaches[place], end)
+        if len(block) > _BLOCK_MAX:
+            halves = [block[: _BLOCK_MAX // 2], block[_BLOCK_MAX // 2 :]]
+            self._blocks[place : place + 1] = halves
+            self._reaches[place : place + 1] = [max(map(_END, half)) for half in halves]
+            self._bounds.insert(place, halves[1][0][:2])
 
-    def _measure(self, low: int, high: int) -> bytes:
-        """Note the greatest end of each subtree; recursion depth is the logarithm of the size."""
-        if low >= high:
-            return b""
-        middle = (low + high) // 2
-        greatest = max(
-            self._tree[middle][1], self._measure(low, middle), self._measure(middle + 1, high)
-        )
-        self._greatest_ends[middle] = greatest
-        return greatest
+    def _remove(self, start: bytes, end: bytes) -> None:
+        place = bisect_right(self._bounds, (start, end))
+        block = self._blocks[place]
+        del block[bisect_left(block, (start, end))]
+        if not block:
+            del self._blocks[place], self._reaches[place]
+            if self._bounds:
+                del self._bounds[max(place - 1, 0)]
+        elif end == self._reaches[place]:
+            self._reaches[place] = max(map(_END, block))

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from etcdshim.watches.index import Span, WatcherIndex
+from tests.mvcc.test_long_steps import counted
 
 
 def covers(span: Span, key: bytes) -> bool:
@@ -86,3 +87,43 @@ def test_a_watcher_without_an_end_is_not_looked_for_among_all_others():
         index.discard((key, b""), int(key))
     assert list(index.matching(b"z")) == [0]
     assert Key.compared < 20 * len(keys)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_so_it_does_while_thousands_of_ranges_come_and_all_go(seed):
+    """Most are narrow, and some reach over many others."""
+    rng, index, spans = random.Random(seed), WatcherIndex(), {}
+
+    def check(*keys):
+        for key in (*keys, b"%04d" % rng.randrange(3000)):
+            expected = [name for name, (start, end) in spans.items() if start <= key < end]
+            assert sorted(index.matching(key)) == expected
+
+    for number in range(1200):
+        start = rng.randrange(3000) if seed else 2400 - 2 * number
+        end = start + rng.choice([*[1] * 50, 5, 1 + rng.randrange(2000)])
+        spans[number] = b"%04d" % start, b"%04d" % end
+        index.add(spans[number], number)
+        check(spans[number][0])
+    for number in rng.sample(list(spans), len(spans)) if seed else sorted(spans, key=spans.get):
+        index.discard(span := spans.pop(number), number)
+        check(span[0])
+
+
+def test_nothing_goes_through_a_large_part_of_the_ranges():
+    """However many of them are new, or have just gone."""
+    index, count = WatcherIndex(), 20_000
+    spans = [(b"%05d/" % number, b"%05d0" % number) for number in range(count)]
+    random.Random(1).shuffle(spans)
+    index.add((b"0", b"9"), "all")
+
+    def come_and_go():
+        for change in (index.add, index.discard):
+            for number, span in enumerate(spans):
+                change(span, number)
+                yield
+                if not number % 500:
+                    assert len(list(index.matching(span[0]))) == 1 + (change == index.add)
+                    yield
+
+    assert counted(come_and_go())[1] < count / 20
