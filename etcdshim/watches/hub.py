@@ -18,7 +18,7 @@ not their product.
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from etcdshim.api.header import Headers
@@ -45,6 +45,9 @@ _JOINED_EVENTS_MAX = 256  # the streams share an answer of so many (`Answer.enco
 _JOINED_BYTES = 256 << 10
 # With more events still to be dispatched there is no pause: then writes are held up.
 _BACKLOG_MAX = 20_000
+_FEW_WATCHERS = 16  # of a stream that has ended: so many leave the index at once
+_DISCARDED_PER_STEP = 512
+_NEVER = 1 << 63  # no revision comes so far
 
 # By a group of the index: the group, and the events within its span.
 type _Gathered = dict[int, tuple[dict[Watcher, None], list[SharedEvent]]]
@@ -139,6 +142,7 @@ class Hub:
     __slots__ = (
         "_backend",
         "_backlog",
+        "_gone",
         "_headers",
         "_index",
         "_pause_at",
@@ -156,6 +160,7 @@ class Hub:
         self._backend = backend
         self._headers = headers
         self._index: WatcherIndex[Watcher] = WatcherIndex()
+        self._gone: list[Watcher] = []  # of streams that have ended, but still in the index
         self._sessions: dict[Session, None] = {}
         self._stopped = False
         self.dispatched = backend.revision  # newest revision handed to the synced watchers
@@ -193,6 +198,25 @@ class Hub:
 
     def discard(self, watcher: Watcher) -> None:
         self._index.discard(watcher.span, watcher)
+
+    def discard_all(self, watchers: Collection[Watcher]) -> None:
+        """Those of a stream that has ended. Many leave the index later, and get nothing more."""
+        if len(watchers) <= _FEW_WATCHERS:
+            for watcher in watchers:
+                self.discard(watcher)
+            return
+        for watcher in watchers:
+            watcher.position = _NEVER
+        if not self._gone:
+            asyncio.get_running_loop().call_soon(self._discard_gone)
+        self._gone += watchers
+
+    def _discard_gone(self) -> None:
+        for watcher in self._gone[-_DISCARDED_PER_STEP:]:
+            self.discard(watcher)
+        del self._gone[-_DISCARDED_PER_STEP:]
+        if self._gone:
+            asyncio.get_running_loop().call_soon(self._discard_gone)
 
     @property
     def is_listening(self) -> bool:
@@ -405,6 +429,7 @@ class Hub:
             self._work += 1 + events // _EVENTS_PER_WORK + answer.size // _BYTES_PER_WORK
 
     def _leave_behind(self, watcher: Watcher, revision: int) -> None:
+        self._work += 1
         self._index.discard(watcher.span, watcher)
         watcher.position = revision
         watcher.session.fall_behind(watcher)

@@ -470,8 +470,8 @@ class WatchSession:
         self._hub.leave(self)
         if self._progress_timer is not None:
             self._progress_timer.cancel()
-        for watcher in tuple(self._watchers.values()):
-            self._remove(watcher)
+        self._hub.discard_all(self._watchers.values())
+        self._watchers, self._behind = {}, {}
         if self._loading_early is not None:
             self._loading_early.cancel()
         self._outbox.clear()

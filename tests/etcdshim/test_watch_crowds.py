@@ -5,6 +5,7 @@ import gc
 import random
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
+from itertools import pairwise
 
 import pytest
 
@@ -21,6 +22,7 @@ from racos.mvcc.bounds import is_within
 from racos.mvcc.command import DeleteRange, Put, Txn
 from racos.mvcc.store import Store
 from tests.etcdshim.fakes import make_server, summary, told_at_once
+from tests.etcdshim.test_many_leases import counted
 from tests.etcdshim.test_watch import limited
 from tests.mvcc.test_rewind import CountingShelf
 
@@ -132,6 +134,52 @@ async def test_who_cancels_meanwhile_gets_nothing_more():
         write(server, [Txn((), tuple(puts(400)))])
         assert [answer.canceled for answer in await clients[-1].settle()] == [True]
         assert len(await clients[-2].settle()) == 1
+
+
+async def watch_many(client, keys):
+    for key in keys:
+        client.ask(pb.WatchRequest(create_request={"key": key, "range_end": key + b"\0"}))
+    assert len(await client.settle()) == len(keys)
+
+
+def watchers_in_memory():
+    return sum(type(each) is Watcher for each in gc.get_objects())
+
+
+async def test_others_go_on_while_the_watchers_of_a_closed_stream_go():
+    server, keys = make_server(), [put.key for put in puts(8000)]
+    gc.collect()
+    before = watchers_in_memory()
+    async with server.watch() as staying, server.watch() as client:
+        await watch_many(staying, keys[:100])
+        await watch_many(client, keys)
+
+        async def close():
+            client.task.cancel()
+            await asyncio.wait([client.task])
+            write(server, [Put(keys[0]), Put(keys[4000]), Put(keys[-1])])
+            write(server, [Txn((), (Put(keys[1]), Put(keys[-2])))])
+            return await staying.settle()
+
+        answers, lines = await counted(close())
+        assert lines < 30_000
+        assert revisions(answers) == [[2], [5]]
+        assert client.stream.answers.empty()
+        assert watchers_in_memory() == before + 100
+
+
+async def test_others_go_on_while_many_watchers_fall_behind():
+    server, many = limited(watch_outbox_entries=1), puts(8000)
+    async with server.watch() as client:
+        await watch_many(client, [put.key for put in many])
+        client.stream.reading.clear()
+        write(server, [Txn((), tuple(many))])
+        behind = [0]
+        for _ in range(100):
+            await asyncio.sleep(0)
+            behind.append(server.services.watchers().behind)
+    assert behind[-1] == len(many) - 1
+    assert max(after - before for before, after in pairwise(behind)) < len(many) / 3
 
 
 async def test_what_is_dispatched_holds_up_nobody_later():
