@@ -8,7 +8,7 @@ import argparse
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ProcessPoolExecutor
-from itertools import batched
+from itertools import batched, islice
 from multiprocessing import get_context
 from typing import NamedTuple
 
@@ -21,6 +21,7 @@ from etcdshim.pb.rpc_pb2_grpc import KVStub, LeaseStub, MaintenanceStub, WatchSt
 from tests.compat.endpoints import channel
 
 ALL = {"key": b"many/", "range_end": b"many0"}
+KEY = b"many/%08d"
 LEASE = 7
 OTHER = pb.RequestOp(request_put=pb.PutRequest(key=b"other"))
 AFTERMATH_SECONDS = 1.0  # some work is done after the answer
@@ -68,6 +69,18 @@ class Asker:
             next(stream)
         for call in [self._kv.Put.future(put, timeout=PATIENCE_SECONDS) for _ in range(500)]:
             call.result()
+
+    def watch_each(self, *, deletes: bool = False) -> None:
+        """One stream has a range around each key, and is closed."""
+        count = self._kv.Range(pb.RangeRequest(**ALL, count_only=True)).count
+        spans = ({"key": KEY % at, "range_end": KEY % (at + 1)} for at in range(count))
+        requests = (pb.WatchRequest(create_request=span) for span in spans)
+        stream = WatchStub(self._connection).Watch(requests, timeout=PATIENCE_SECONDS)
+        assert all(answer.created for answer in islice(stream, count))
+        if deletes:
+            self.delete()
+            assert all(answer.events for answer in islice(stream, count))
+        stream.cancel()
 
     def lease_keys(self) -> None:
         request = pb.LeaseTimeToLiveRequest(ID=LEASE, keys=True)
@@ -128,6 +141,8 @@ CASES = {
     "a list of all leases": Case(Asker.leases, is_fresh=True, has_leases=True),
     "a hash with them": Case(Asker.hash),
     "a snapshot with them": Case(Asker.snapshot),
+    "a watcher for each key": Case(Asker.watch_each, is_fresh=True),
+    "a range delete that they see": Case(lambda asker: asker.watch_each(deletes=True)),
     "800 pages at once": Case(Asker.many_lists, is_fresh=True),
     "500 transactions at once": Case(Asker.many_transactions),
     "500 puts for 1,000 watchers": Case(Asker.many_watchers),
@@ -142,7 +157,7 @@ def fill(endpoint: str, keys: int, size: int) -> int:
             request = pb.TxnRequest()
             for number in range(first, min(first + 125, keys)):
                 put = request.success.add().request_put
-                put.key, put.value, put.lease = b"many/%08d" % number, bytes(size), LEASE
+                put.key, put.value, put.lease = KEY % number, bytes(size), LEASE
             answer = KVStub(connection).Txn(request, timeout=PATIENCE_SECONDS)
     return answer.header.revision
 
@@ -185,11 +200,13 @@ def main() -> None:
     parser.add_argument("--keys", type=int, default=100_000)
     parser.add_argument("--size", type=int, default=256, help="bytes of a value")
     parser.add_argument("--etcd", metavar="FILE", help="that stock etcd instead")
+    parser.add_argument("--case", action="append", choices=CASES, help="and those of its cluster")
     options = parser.parse_args()
     series: list[list[str]] = []
     for name, case in CASES.items():
         series += [[]] if case.is_fresh else []
         series[-1].append(name)
+    series = [names for names in series if set(names) & set(options.case or CASES)]
     with ProcessPoolExecutor(1, get_context("spawn")) as other:
         for names in series:
             with EtcdCluster(etcd=options.etcd) if options.etcd else LocalCluster() as cluster:
