@@ -48,9 +48,9 @@ class Breaking:
     def __getattr__(self, name: str) -> Any:
         if name != self.part:
             return getattr(self.sound, name)
-        if name in ("term", "revision", "compact_revision"):
+        if name in ("term", "revision", "compact_revision", "lease_table"):
             if self.failure is not None:
-                return getattr(self.sound, name)  # numbers are always there
+                return getattr(self.sound, name)  # these are always there
             _break()
         if self.failure is not None and name not in FUTURES:
             return self._refuse

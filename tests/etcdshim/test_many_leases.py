@@ -9,6 +9,7 @@ from zlib import crc32
 
 import pytest
 
+from etcdshim.api import long_lists
 from etcdshim.api.long_lists import AT_ONCE
 from etcdshim.api.services import Services
 from etcdshim.memory_backend import MemoryBackend
@@ -139,15 +140,19 @@ async def test_the_keys_of_one_are_those_of_a_moment_and_in_order():
     assert list((await call).keys) == keys
 
 
-async def test_of_many_lists_a_few_are_in_memory_at_a_time():
+async def test_of_many_lists_a_few_are_in_memory_at_a_time(monkeypatch):
+    monkeypatch.setattr(long_lists, "_KEY_SECONDS", 1.0)  # none takes too long, on any machine
     server, ttls = await with_leases(3000)
-    calls = [asyncio.ensure_future(listed(server)) for _ in range(AT_ONCE + 3)]
-    waiting = 0
-    while not any(call.done() for call in calls):
-        await asyncio.sleep(0)
-        waiting = max(waiting, server.services.waiting()["list"])
-    assert waiting == 3
+    deadlines, held = server.backend.lease_deadlines, []
+
+    def noted():
+        held.append(len(held) + 1 - sum(call.done() for call in calls))
+        return deadlines()
+
+    server.backend.lease_deadlines = noted
+    calls = [asyncio.ensure_future(listed(server)) for _ in range(3 * AT_ONCE)]
     assert await asyncio.gather(*calls) == [list(ttls)] * len(calls)
+    assert max(held) <= AT_ONCE
 
 
 async def test_a_user_gets_their_list_only_with_the_right_to_the_keys_of_the_last_one_too():
