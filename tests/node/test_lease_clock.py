@@ -239,10 +239,21 @@ def test_the_heap_does_not_grow_with_leases_that_came_and_went() -> None:
     for id_ in range(1, 5000):
         world.grant(id_, ttl=1000)
         world.store.apply(LeaseRevoke(id_))
-        assert world.leases.clock.entries <= STALE_ENTRIES_MAX + 3
+        assert world.leases.clock.entries <= STALE_ENTRIES_MAX + 1
     world.grant(9999)
     world.tick(2.0 + COVER_SECONDS + 2 * TICK)
     assert world.attempts() == [LeaseExpire(9999, 5000)]
+
+
+def test_nor_does_it_while_the_entries_of_those_that_stay_are_moved():
+    """These end last, so they are the first to be met."""
+    world, live = World(), 3000
+    for id_ in range(1, live + 1):
+        world.grant(id_, ttl=2000)
+    for id_ in range(live + 1, 4 * live):
+        world.grant(id_, ttl=1000)
+        assert world.leases.clock.entries <= 2 * (live + 1) + STALE_ENTRIES_MAX
+        world.store.apply(LeaseRevoke(id_))
 
 
 def test_no_grant_goes_through_all_leases_however_many_came_and_went():

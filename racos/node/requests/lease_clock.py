@@ -284,7 +284,8 @@ class LeaseClock:
             if other in deadlines and deadlines[other].queued == queued:
                 heappush(self._heap, entry)
         heappush(self._heap, (at, id_))
-        if not old and len(self._heap) > 2 * len(deadlines) + STALE_ENTRIES_MAX:
+        # Before the bound is reached: while entries that stay are moved, new ones keep coming.
+        if not old and len(self._heap) >= 3 * len(deadlines) // 2 + STALE_ENTRIES_MAX:
             self._heap, self._old_heap = [], self._heap
 
     def _first_heap(self) -> list[tuple[float, int]]:

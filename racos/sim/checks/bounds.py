@@ -106,7 +106,7 @@ QUEUES = (
     Queue(
         "lease deadlines",
         lambda d: d.leases.clock.entries,
-        lambda d: 2 * len(d.leases.clock._deadlines) + STALE_ENTRIES_MAX + 1,
+        lambda d: 2 * len(d.leases.clock._deadlines) + STALE_ENTRIES_MAX,
     ),
 )
 
