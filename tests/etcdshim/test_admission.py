@@ -38,11 +38,11 @@ def slow_reads(monkeypatch):
     monkeypatch.setattr(admission, "perf_counter", lambda: next(times) * step)
 
 
-async def in_each_turn(count, wanted):
+async def in_each_turn(count, wanted, turns_each=10):
     """By how much `count()` grows, turn by turn, until it is `wanted`."""
     counts = [count()]
     while counts[-1] < wanted:
-        assert len(counts) < 10 * wanted, "they do not go on"
+        assert len(counts) < turns_each * wanted, "they do not go on"
         await asyncio.sleep(0)
         counts.append(count())
     return [after - before for before, after in pairwise(counts)]
@@ -140,3 +140,12 @@ async def test_of_many_watchers_that_are_behind_a_few_catch_up_in_a_turn():
             return sum(client.stream.answers.qsize() == 2 for client in clients)
 
         assert max(await in_each_turn(caught_up, MANY)) <= PER_TURN
+
+
+async def test_others_go_on_while_many_leases_are_listed():
+    server = await filled(0)
+    for id_ in range(1, 10_000):
+        await server.call(LEASE + "LeaseGrant", pb.LeaseGrantRequest(ID=id_, TTL=60))
+    call = asyncio.ensure_future(READS["leases"](server))
+    assert len(await in_each_turn(call.done, 1, turns_each=50)) > 4
+    assert [each.ID for each in call.result().leases] == list(range(1, 10_000))

@@ -4,7 +4,6 @@ one."""
 
 import asyncio
 import random
-import sys
 from zlib import crc32
 
 import pytest
@@ -19,6 +18,7 @@ from racos.mvcc.command import LeaseGrant, LeaseRevoke, Put
 from tests.backup.files import save
 from tests.etcdshim.fakes import FakeStream, Server
 from tests.etcdshim.test_auth import DENIED, NOBODY, Guarded
+from tests.lines import counted_turns
 
 MANY = 12_000
 LINES_MAX = 15_000  # of a turn: a few milliseconds
@@ -32,25 +32,6 @@ async def with_leases(count=MANY):
     for id_ in source.sample(list(ttls), count):
         await backend.propose(LeaseGrant(id_, ttls[id_]))
     return Server(backend, Services(backend)), ttls
-
-
-async def counted(work):
-    """Its result, and the lines of the longest turn."""
-    lines = [0]
-
-    def count(_frame, event, _argument):
-        lines[-1] += event == "line"
-        return count
-
-    before, task = sys.gettrace(), asyncio.ensure_future(work)
-    sys.settrace(count)
-    try:
-        while not task.done():
-            await asyncio.sleep(0)
-            lines.append(0)
-    finally:
-        sys.settrace(before)
-    return task.result(), max(lines)
 
 
 async def listed(server):
@@ -76,14 +57,14 @@ def leases_of(answers, folder):
 
 async def test_their_list_takes_short_turns():
     server, ttls = await with_leases()
-    ids, lines = await counted(listed(server))
+    ids, lines = await counted_turns(listed(server))
     assert ids == list(ttls)
     assert lines < LINES_MAX
 
 
 async def test_a_backup_of_them_takes_short_turns(tmp_path):
     server, ttls = await with_leases()
-    answers, lines = await counted(backed_up(server))
+    answers, lines = await counted_turns(backed_up(server))
     assert leases_of(answers, tmp_path) == ttls
     assert lines < LINES_MAX
 
@@ -165,11 +146,11 @@ async def test_a_user_gets_their_list_only_with_the_right_to_the_keys_of_the_las
         await server.ask("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=id_), token=root)
     asked = "Lease/LeaseLeases", pb.LeaseLeasesRequest()
     assert await server.refusal(*asked, token=ann) == DENIED
-    refusal, lines = await counted(server.refusal(*asked))
+    refusal, lines = await counted_turns(server.refusal(*asked))
     assert refusal == NOBODY
     assert lines < 1000  # nothing is sorted for a stranger
     await server.ask("KV/DeleteRange", pb.DeleteRangeRequest(key=b"secret"), token=root)
-    answer, lines = await counted(server.ask(*asked, token=ann))
+    answer, lines = await counted_turns(server.ask(*asked, token=ann))
     assert len(answer.leases) == MANY + 1
     assert lines < LINES_MAX
     server.services.close()

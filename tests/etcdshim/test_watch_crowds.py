@@ -22,8 +22,8 @@ from racos.mvcc.bounds import is_within
 from racos.mvcc.command import DeleteRange, Put, Txn
 from racos.mvcc.store import Store
 from tests.etcdshim.fakes import make_server, summary, told_at_once
-from tests.etcdshim.test_many_leases import counted
 from tests.etcdshim.test_watch import limited
+from tests.lines import counted_turns
 from tests.mvcc.test_rewind import CountingShelf
 
 ALL = {"key": b"a", "range_end": b"z"}
@@ -161,7 +161,7 @@ async def test_others_go_on_while_the_watchers_of_a_closed_stream_go():
             write(server, [Txn((), (Put(keys[1]), Put(keys[-2])))])
             return await staying.settle()
 
-        answers, lines = await counted(close())
+        answers, lines = await counted_turns(close())
         assert lines < 30_000
         assert revisions(answers) == [[2], [5]]
         assert client.stream.answers.empty()

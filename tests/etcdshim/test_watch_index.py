@@ -5,7 +5,7 @@ import random
 import pytest
 
 from etcdshim.watches.index import Span, WatcherIndex
-from tests.mvcc.test_long_steps import counted
+from tests.lines import counted
 
 
 def covers(span: Span, key: bytes) -> bool:

@@ -2,7 +2,6 @@
 moment; so they do for who reads the events of a large revision. Work is counted, in lines of Python
 or searches, so a busy machine says the same as a quiet one."""
 
-import sys
 import tracemalloc
 
 import pytest
@@ -32,6 +31,7 @@ from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.node.requests.applier import Applier
 from tests.backup.files import backup
+from tests.lines import counted
 from tests.mvcc.test_rewind import CountingShelf
 from tests.node.cluster import Outcome
 
@@ -55,26 +55,6 @@ def filled(size=8):
     store = Store(cache_bytes=1 << 16, recent_bytes=1 << 20)
     put(store, names(KEYS), size)
     return store
-
-
-def counted(work):
-    """The result of work in steps, and the lines of the longest one."""
-    lines = [0]
-
-    def count(_frame, event, _argument):
-        lines[-1] += event == "line"
-        return count
-
-    before = sys.gettrace()
-    sys.settrace(count)
-    try:
-        while True:
-            next(work)
-            lines.append(0)
-    except StopIteration as end:
-        return end.value, max(lines)
-    finally:
-        sys.settrace(before)
 
 
 def served(store, request):

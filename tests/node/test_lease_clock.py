@@ -27,7 +27,7 @@ from racos.node.requests.lease_clock import (
     steward,
 )
 from racos.node.requests.leases import BarrierReply, Leases, Ports
-from tests.mvcc.test_long_steps import counted
+from tests.lines import counted
 from tests.node.cluster import Outcome
 
 TICK = 0.005
@@ -414,6 +414,16 @@ def test_leases_are_listed_by_expiry() -> None:
     world.store.apply(LeaseRenew((2,)))
     world.store.apply(LeaseRevoke(3))
     assert world.leases.clock.by_expiry() == [2, 1]
+
+
+def test_their_deadlines_are_those_of_the_leases_that_there_were_when_they_were_asked_for():
+    world = World()
+    world.grant(1, 30)
+    world.grant(2, 10)
+    deadlines = world.leases.clock.deadlines()
+    world.store.apply(LeaseRevoke(2))
+    world.grant(3)
+    assert [id_ for _, id_ in sorted(deadlines)] == [2, 1]
 
 
 def test_keep_alives_join_a_renewal_on_its_way_but_not_one_too_old_to_cover_them() -> None:
