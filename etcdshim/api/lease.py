@@ -43,14 +43,9 @@ class LeaseService:
     )
 
     def __init__(
-        self,
-        backend: Backend,
-        limits: Limits,
-        headers: Headers,
-        access: Access,
-        lists: LongLists | None = None,
+        self, backend: Backend, limits: Limits, headers: Headers, access: Access, lists: LongLists
     ) -> None:
-        self._lists = lists or LongLists(backend)
+        self._lists = lists
         self._access = access
         self._backend = backend
         self._limits = limits

@@ -80,7 +80,7 @@ class Layout:
         self._last_key = b""
 
     def add_length(self, key: bytes, value_bytes: int) -> None:
-        """An entry whose value has this length."""
+        """For programs that use this class: an entry whose value has this length."""
         self.add_lengths([key], [value_bytes])
 
     def add_lengths(self, keys: Sequence[bytes], lengths: Iterable[int]) -> None:
@@ -195,7 +195,7 @@ class Writer(Layout):
         self._write(pack_empty_freelist(_FREELIST_PAGE), 0)
 
     def add(self, key: bytes, value: bytes) -> None:
-        """The next entry of the bucket."""
+        """For programs that use this class: the next entry of the bucket."""
         self.add_all([key], [value])
 
     def add_all(self, keys: Sequence[bytes], values: Sequence[bytes]) -> None:
