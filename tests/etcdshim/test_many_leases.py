@@ -136,6 +136,24 @@ async def test_of_many_lists_a_few_are_in_memory_at_a_time(monkeypatch):
     assert max(held) <= AT_ONCE
 
 
+async def test_so_are_a_few_lists_of_the_keys_of_one(monkeypatch):
+    monkeypatch.setattr(long_lists, "_KEY_SECONDS", 1.0)  # as above
+    server, (id_,) = await with_leases(1)
+    for number in range(3000):
+        await server.backend.propose(Put(b"%d" % number, b"", id_))
+    lease, held = server.backend.lease, []
+
+    def noted(*arguments, **options):
+        held.append(len(held) + 1 - sum(call.done() for call in calls))
+        return lease(*arguments, **options)
+
+    server.backend.lease = noted
+    asked = "/etcdserverpb.Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest(ID=id_, keys=True)
+    calls = [asyncio.ensure_future(server.call(*asked)) for _ in range(3 * AT_ONCE)]
+    assert {len(answer.keys) for answer in await asyncio.gather(*calls)} == {3000}
+    assert max(held) <= AT_ONCE
+
+
 async def test_a_user_gets_their_list_only_with_the_right_to_the_keys_of_the_last_one_too():
     server, ttls = await with_leases()
     server = Guarded(backend=server.backend)

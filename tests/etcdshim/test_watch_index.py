@@ -127,3 +127,21 @@ def test_nothing_goes_through_a_large_part_of_the_ranges():
                     yield
 
     assert counted(come_and_go())[1] < count / 20
+
+
+def test_wide_ranges_that_have_gone_cost_nothing_any_more():
+    index, count = WatcherIndex(), 5000
+    wide = [(b"%05d" % number, b"z") for number in range(0, count, 50)]
+    for number in range(count):
+        index.add((b"%05d/" % number, b"%05d0" % number), number)
+    for change in (index.add, index.discard):
+        for span in wide:
+            change(span, "wide")
+
+    def look_up():
+        yield
+        return list(index.matching(b"04999/"))
+
+    found, lines = counted(look_up())
+    assert found == [4999]
+    assert lines < count / 5
