@@ -61,6 +61,10 @@ class Sweep:
     def passed(self, revision: int) -> None:
         self._left = range(revision + 1, self._left.stop)
 
+    @property
+    def is_over(self) -> bool:
+        return not self._left
+
 
 class _Alike:
     """Watchers of the same keys with the same filters, and their events."""

@@ -293,9 +293,13 @@ class Hub:
         """All watchers read on from the history, which goes up to `last`."""
         for _ in self._steps or ():  # who was given a part of something gets all of it first
             pass
-        for session in tuple(self._sessions):
-            session.lose_synced(self._target + 1)
+        self._leave_all_behind(self._target + 1)
         self._forget(last)
+
+    def _leave_all_behind(self, position: int) -> None:
+        self._index = WatcherIndex()  # far quicker than to take each one out
+        for session in tuple(self._sessions):
+            session.lose_synced(position)
 
     def _go_on(self, steps: Iterator[None]) -> None:
         """Dispatch until all is done, or others are to go on first."""
@@ -320,28 +324,30 @@ class Hub:
         while pending:
             first, events = pending[0]
             before = self._work
-            if len(events) == 1 and not joins:
+            if len(events) == 1 and not joins and self._dispatch_one(first, events[0]):
                 pending.popleft()
                 self._backlog -= 1
-                self._dispatch_one(first, events[0])
                 self.dispatched = first
             else:
                 try:
                     gathered = yield from self._gather(joins=joins)
                 except Compacted:  # before anybody got it: they will learn so by themselves
-                    for session in tuple(self._sessions):
-                        session.lose_synced(first)
+                    self._leave_all_behind(first)
                     continue
                 yield from self._hand_out(first, gathered)
             joins = joins or (self._work - before) * len(pending) > _UNJOINED_WORK_MAX
         self.dispatched = self._target
 
-    def _dispatch_one(self, revision: int, event: Event) -> None:
-        """Nearly all revisions have just that: there is nothing to gather, nor to split."""
+    def _dispatch_one(self, revision: int, event: Event) -> bool:
+        """Nearly all revisions have just that: there is nothing to gather, nor to split. False if
+        it has too many watchers for one step."""
+        watchers = self._index.matching(event.kv.key)
+        if len(watchers) > _WORK_PER_STEP:
+            return False
         shared = SharedEvent(event)
         # As in `_hand_out`; by id, without the previous value and with it.
         made: tuple[dict[int, Answer | bytes], ...] = ({}, {})
-        for watcher in self._index.matching(event.kv.key):
+        for watcher in watchers:
             if revision < watcher.position or (watcher.is_filtered and not watcher.wants(event)):
                 continue
             session, alike = watcher.session, made[watcher.prev_kv]
@@ -357,6 +363,7 @@ class Hub:
                 )
             session.put_answer(watcher, answer)
             self._work += 1
+        return True
 
     def _gather(self, *, joins: bool) -> Steps[_Gathered]:
         """The events of the next revision, and of some short ones behind it if it `joins` them."""

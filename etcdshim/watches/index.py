@@ -7,7 +7,6 @@ changes its own block alone.
 """
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterator
 from operator import itemgetter
 
 # (first key, end): end None is the first key alone, b"" is no end at all.
@@ -50,12 +49,12 @@ class WatcherIndex[W]:
         elif _discard(self._open, start, watcher):
             del self._open_starts[bisect_right(self._open_starts, start) - 1]
 
-    def matching(self, key: bytes) -> Iterator[W]:
+    def matching(self, key: bytes) -> list[W]:
         """Watchers whose span holds `key` now; the index may change while they are gone through."""
         found: list[W] = []
         for group in self.groups(key):
             found += group
-        return iter(found)
+        return found
 
     def groups(self, key: bytes) -> list[dict[W, None]]:
         """The same, in a group for each span. A watcher that is discarded leaves its group."""

@@ -17,12 +17,12 @@ from etcdshim.limits import Limits
 from etcdshim.watches.history import Piece, read_in_steps
 from etcdshim.watches.hub import Hub, Watcher
 
-__all__ = ["Reader"]
+__all__ = ["WATCHERS_MAX", "Reader"]
 
 PASSES_MAX: Final = 2  # at a time: one may take seconds, for a revision of very many events
 # Of a pass, which is handed out without a pause.
 STREAMS_MAX: Final = 256
-WATCHERS_MAX: Final = 2048  # but all those of its first stream
+WATCHERS_MAX: Final = 2048  # no further stream joins so many, and none asks for more
 
 
 class _Request(NamedTuple):

@@ -40,7 +40,7 @@ from etcdshim.watches.events import (
 )
 from etcdshim.watches.history import Piece, Sweep
 from etcdshim.watches.hub import Hub, Watcher, Watchers
-from etcdshim.watches.reader import Reader
+from etcdshim.watches.reader import WATCHERS_MAX, Reader
 from racos.errors import NotForLearner, RequestTimedOut, Unavailable
 from racos.mvcc.auth.commands import Caller
 from racos.mvcc.auth.guard import Guard
@@ -54,6 +54,7 @@ _CODES: dict[int, str] = {
     Code.UNAUTHENTICATED: "Unauthenticated",
 }
 _FEW_ANSWERS = 16
+_NOTICES_PER_STEP = 512  # a few milliseconds
 QUEUED_SECONDS = 3.0  # then values are loaded before their turn: dead ones are served for 15 s only
 _NO_WATCH_ID = -1  # answers that belong to no watcher: failed creates, manual progress
 # Fields of answers: a message object for each costs more than joining them.
@@ -84,10 +85,11 @@ class WatchSession:
         self._limits = limits
         self._headers = headers
         self._watchers: dict[int, Watcher] = {}
-        self._behind: dict[Watcher, None] = {}
+        self._behind: dict[Watcher, None] = {}  # in the order of their turns
         self._sweep = Sweep()
         self._ended: set[int] = set()  # watchers that a compaction ended; their ids are still taken
         self._next_id = 0
+        self._latest_start = 0  # that any watcher has asked for
         self._outbox: deque[tuple[_Entry, int]] = deque()  # with its size in bytes
         self._outbox_bytes = 0
         self._pipeline: Pipeline[list[bytes]] = Pipeline(values.read_ahead(backend))
@@ -98,7 +100,8 @@ class WatchSession:
         self._room = asyncio.Event()
         self._room.set()
         self._end: GrpcError | None = None
-        self._progress_timer: asyncio.TimerHandle | None = None
+        # The timer until the next notices of progress, or the task that gives them.
+        self._progress: asyncio.TimerHandle | asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         """Serve until the call is cancelled, or end it with an error. A client that closes its side
@@ -139,12 +142,13 @@ class WatchSession:
         self._duplex.wake()
 
     def lose_synced(self, position: int) -> None:
-        """Take all watchers out of the hub; they need what comes from `position` on."""
-        for watcher in self._watchers.values():
-            if watcher not in self._behind:
-                self._hub.discard(watcher)
-                watcher.position = max(watcher.position, position)
-                self.fall_behind(watcher)
+        """The hub has let go of all watchers; they need what comes from `position` on."""
+        synced = [watcher for watcher in self._watchers.values() if watcher not in self._behind]
+        for watcher in synced:
+            watcher.position = max(watcher.position, position)
+        if synced:
+            self._behind.update(dict.fromkeys(synced))
+            self._duplex.wake()
 
     def end(self, error: GrpcError) -> None:
         self._end = error
@@ -185,7 +189,8 @@ class WatchSession:
             case "cancel_request":
                 self._cancel(request.cancel_request.watch_id)
             case "progress_request":
-                self._report_progress(tuple(self._watchers.values()), _NO_WATCH_ID)
+                if self._watchers and not (self._behind or self._has_later_start()):
+                    self._report_progress(_NO_WATCH_ID)
             case _:
                 pass  # etcd ignores an empty request
 
@@ -218,11 +223,13 @@ class WatchSession:
         self._tell(self._headers.encoded(revision) + watcher.id_field + _CREATED)
         if not watcher.start_asked:
             watcher.position = revision + 1
+        elif watcher.start_asked > self._latest_start:
+            self._latest_start = watcher.start_asked
         if watcher.position > self._hub.dispatched:
             self._hub.add(watcher)
         else:
             self.fall_behind(watcher)
-        if watcher.progress_notify and self._progress_timer is None:
+        if watcher.progress_notify and self._progress is None:
             self._arm_progress_timer()
 
     def _why_not(self, watcher: Watcher, denied: str | None) -> str | None:
@@ -270,30 +277,39 @@ class WatchSession:
 
     # ------------------------------------------------------------ progress
 
-    def _report_progress(self, watchers: tuple[Watcher, ...], watch_id: int) -> None:
-        """Say that all events up to the header's revision were sent; say nothing if they were not,
-        or if one of the watchers begins later."""
+    def _report_progress(self, watch_id: int) -> None:
+        """Say that all events up to the header's revision were sent: never for a watcher that is
+        behind, or that begins later."""
+        if not self._hub.is_busy:
+            self._answer(pb.WatchResponse(watch_id=watch_id), self._hub.dispatched)
+
+    def _has_later_start(self) -> bool:
         revision = self._hub.dispatched
-        if self._hub.is_busy:
-            return
-        if not watchers or any(
-            watcher in self._behind or revision < watcher.start_asked for watcher in watchers
-        ):
-            return
-        self._answer(pb.WatchResponse(watch_id=watch_id), revision)
+        return revision < self._latest_start and any(
+            revision < watcher.start_asked for watcher in self._watchers.values()
+        )
 
     def _arm_progress_timer(self) -> None:
         jitter = self._limits.watch_progress_jitter
         delay = self._limits.watch_progress_notify_interval
         delay *= 1 + random.uniform(-jitter, jitter)
-        self._progress_timer = asyncio.get_running_loop().call_later(delay, self._tick)
+        self._progress = asyncio.get_running_loop().call_later(delay, self._tick)
 
     def _tick(self) -> None:
-        for watcher in self._watchers.values():
-            if watcher.progress_notify:
-                if watcher.quiet and self.has_room():
-                    self._report_progress((watcher,), watcher.id)
-                watcher.quiet = True
+        self._progress = asyncio.create_task(self._notify_quiet())
+
+    async def _notify_quiet(self) -> None:
+        """It waits for room: else the same watchers would go without a notice each time."""
+        for place, watcher in enumerate(tuple(self._watchers.values()), 1):
+            if not place % _NOTICES_PER_STEP:
+                await others_first()
+            if not watcher.progress_notify:
+                continue
+            await self._room.wait()
+            is_synced = self._watchers.get(watcher.id) is watcher and watcher not in self._behind
+            if watcher.quiet and is_synced and watcher.start_asked <= self._hub.dispatched:
+                self._report_progress(watcher.id)
+            watcher.quiet = True
         self._arm_progress_timer()
 
     # ------------------------------------------------------------ answers
@@ -405,11 +421,14 @@ class WatchSession:
         return (each for each, _ in islice(self._outbox, first, None) if isinstance(each, Answer))
 
     async def _catch_up(self, *, may_wait: bool = True) -> None:
-        """Queue the next piece of history for those behind; who has all of it becomes synced."""
-        self._drop_compacted()
-        if not self._behind:
+        """Queue the next piece of history for the first of those behind; who has all of it becomes
+        synced."""
+        due = self._drop_compacted(list(islice(self._behind, WATCHERS_MAX)))
+        if not due:
+            if self._behind:
+                await others_first()
             return
-        watchers = self._sweep.choose(self._behind, self._hub.dispatched)
+        watchers = self._sweep.choose(due, self._hub.dispatched)
         try:
             await self._reader.read(watchers, partial(self._take, watchers))
         except Compacted:
@@ -435,6 +454,8 @@ class WatchSession:
             if watcher.position > self._hub.dispatched:
                 del self._behind[watcher]
                 self._hub.add(watcher)
+            elif self._sweep.is_over:  # it may never catch up: those that wait come first now
+                self._behind[watcher] = self._behind.pop(watcher)
 
     def _put_history(self, watcher: Watcher, answer: Answer) -> None:
         if self._pipeline.has_room and answer.size <= self._limits.watch_outbox_bytes:
@@ -453,9 +474,10 @@ class WatchSession:
         except BackendFailure as failure:
             raise translate(failure) from failure
 
-    def _drop_compacted(self) -> None:
+    def _drop_compacted(self, watchers: list[Watcher]) -> list[Watcher]:
+        """End those whose events are gone; the others."""
         compacted = self._backend.compact_revision
-        for watcher in tuple(self._behind):
+        for watcher in watchers:
             if watcher.position < compacted:
                 self._remove(watcher)
                 self._ended.add(watcher.id)
@@ -465,11 +487,13 @@ class WatchSession:
                     ),
                     revision=0,
                 )
+        return [watcher for watcher in watchers if watcher.position >= compacted]
 
     def _leave(self) -> None:
         self._hub.leave(self)
-        if self._progress_timer is not None:
-            self._progress_timer.cancel()
+        if self._progress is not None:
+            self._progress.cancel()
+            self._progress = None
         self._hub.discard_all(self._watchers.values())
         self._watchers, self._behind = {}, {}
         if self._loading_early is not None:

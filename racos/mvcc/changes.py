@@ -1,12 +1,14 @@
 """What a revision did to one key: as it was written, until somebody wants the event."""
 
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from racos.mvcc.bounds import Bounds, searched
 from racos.mvcc.command import Event, KeyValue, Value
 from racos.mvcc.encoding import INLINE, KIND_AT, decode_record, encode_record
 
-__all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten"]
+__all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten", "within"]
 
 # The key; its new record, None if it was deleted; and the record before, None if it was not live.
 type Written = tuple[bytes, bytes | None, bytes | None]
@@ -35,6 +37,16 @@ def names_of(changes: Iterable[Change]) -> list[tuple[bool, bytes]]:
     return [
         (each[0], each[1].key) if isinstance(each, Event) else (each[1] is None, each[0])
         for each in changes
+    ]
+
+
+def within(changes: Iterable[Change], keys: Bounds) -> list[Change]:
+    """Those of these keys."""
+    stop = searched(keys)
+    return [
+        each
+        for each in changes
+        if bisect_right(keys, each[1].key if type(each) is Event else each[0], 0, stop) & 1
     ]
 
 

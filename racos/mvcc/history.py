@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice
 
-from racos.mvcc.bounds import EVERY_KEY, Bounds, is_within, searched
-from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten
+from racos.mvcc.bounds import EVERY_KEY, Bounds, searched
+from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten, within
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
     CHANGES,
@@ -170,8 +170,7 @@ class History:
                 return (event_of(entry, revision),)
             entry = [entry]
         if keys != EVERY_KEY:
-            named = zip(entry, names_of(entry), strict=True)
-            entry = [change for change, (_, key) in named if is_within(key, keys)]
+            entry = within(entry, keys)
 
         def make(part: slice) -> Sequence[Event]:
             return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
@@ -287,7 +286,7 @@ class History:
                     found.append(revision)
                 continue
             changes += len(entry)
-            if any(bisect_right(keys, key, 0, stop) & 1 for _, key in names_of(entry)):
+            if len(entry) >= _PASSED_MAX or within(entry, keys):  # a long one is searched once
                 found.append(revision)
             if changes >= _PASSED_MAX:
                 break
