@@ -9,7 +9,6 @@ what drives the node: the loop, its peers, space.
 """
 
 import asyncio
-import gc
 import logging
 import secrets
 import time
@@ -67,6 +66,7 @@ from racos.node.fragments.healer import Healing
 from racos.node.fragments.order import Done, ManyReaders
 from racos.node.fragments.placement import Placement, placement
 from racos.node.fragments.values import PARCEL_VALUE_BYTES_MAX
+from racos.node.garbage import building_state, keep_state, replacing_state
 from racos.node.growth.guides import Guides, Own
 from racos.node.growth.succession import settle_vow, standing
 from racos.node.growth.takeover import take_over
@@ -171,7 +171,8 @@ class Node:
             self._guides = Guides(self._own, partial(ask_caller, config, tls))
             self._guiding: list[Member] = []  # the mesh has them behind the members
             self.mesh = self._make_mesh(tls)
-            self.driver = self._start_driver()
+            with building_state():
+                self.driver = self._start_driver()
             self._data.note_started()
             self._witness = self._make_witness()
             self.mesh.testify(self._testimony, self._on_testimony)
@@ -300,12 +301,7 @@ class Node:
 
     async def __aenter__(self) -> Node:
         await self.mesh.start()
-        # What was replayed stays: collections need not look at it again.
-        gc.collect()
-        gc.freeze()
-        # The first two, multiplied, are about how many objects one pause looks at, where many new
-        # ones stay: 400,000 took as long as others wait before they suspect a member.
-        gc.set_threshold(20_000, 3, 100)
+        keep_state()
         if self._data.room.is_short:  # later only changes are told
             self._tell_room()
         self._on_timer()
@@ -595,9 +591,11 @@ class Node:
                 self._turns.at(self.driver.wake_at)
                 self.driver.wake_at = inf
             if self.driver.staged is not None and not self.driver.flushing:
-                self._begin_anew()
+                with replacing_state():
+                    self._begin_anew()
             elif self.driver.succession.is_over and not self.driver.flushing:
-                self._begin_generation()
+                with replacing_state():
+                    self._begin_generation()
             self._follow_members()
             self._room_bytes = 0
         except Exception as error:  # the state may be half changed: stop rather than go on wrong
