@@ -8,7 +8,7 @@ ones, as it joins what came in one read.
 
 import asyncio
 import ssl
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, cast
 
@@ -24,7 +24,8 @@ Data = bytes | bytearray | memoryview
 type Verify = Callable[[ssl.SSLObject, str], str | Coroutine[Any, Any, str | None] | None]
 
 _RECORD_BYTES: Final = 16 * 1024  # the most that one record holds
-_JOIN_BYTES_MAX: Final = 64 * 1024  # pieces of more than that are not copied together
+# Encrypted at a time. OpenSSL's buffer for that never shrinks, and each connection has one.
+_PIECE_BYTES: Final = 4 * _RECORD_BYTES
 _LAST_WORDS_SECONDS: Final = 0.5  # for a refused peer to read why
 _PLAIN_HTTP: Final = (
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
@@ -82,11 +83,27 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
         return cast("asyncio.BaseProtocol", self._application)
 
     def write(self, data: Data) -> None:
-        if self._is_closing or not data:
+        if len(data) > _PIECE_BYTES or not self._is_secure:
+            self.writelines((data,))
+        elif data and not self._is_closing and (records := self._encrypt(data)):
+            self._socket.write(records)
+
+    def writelines(self, parts: Iterable[Data]) -> None:
+        if self._is_closing:
             return
         if not self._is_secure:
-            self._early.append(data)
+            self._early += parts
             return
+        encrypted = []
+        for piece in _pieces(parts):
+            if not (records := self._encrypt(piece)):
+                return
+            encrypted.append(records)
+        if encrypted:
+            self._socket.writelines(encrypted)
+
+    def _encrypt(self, data: Data) -> bytes:
+        """Nothing if that fails, which ends the connection."""
         try:
             sent = self._ssl.write(data)
             if sent < len(data):  # it takes one record at a time
@@ -95,16 +112,8 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
                     sent += self._ssl.write(view[sent:])
         except ssl.SSLError as error:
             self._fail(explain(error))
-            return
-        self._socket.write(self._outgoing.read())
-
-    def writelines(self, parts: Iterable[Data]) -> None:
-        parts = list(parts)
-        if sum(map(len, parts)) <= _JOIN_BYTES_MAX:
-            self.write(b"".join(parts))
-        else:
-            for part in parts:
-                self.write(part)
+            return b""
+        return self._outgoing.read()
 
     def close(self) -> None:
         if self._is_closing:
@@ -166,7 +175,11 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._is_closing = True
-        self._application.connection_lost(self._failure or exc)
+        application, failure = self._application, self._failure or exc
+        # They know this stream. It would wait for a collection, with buffers as large as the
+        # longest message, of which Python knows nothing.
+        self._application = self._failure = self._verify = self._refused = None
+        application.connection_lost(failure)
 
     def pause_writing(self) -> None:
         self._application.pause_writing()
@@ -289,6 +302,25 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
             loop.call_later(_LAST_WORDS_SECONDS, self._socket.abort)
         else:
             self._socket.close()
+
+
+def _pieces(parts: Iterable[Data]) -> Iterator[Data]:
+    """The same bytes in pieces that fill their records: a record costs both ends more than to copy
+    short parts together. None is empty."""
+    joined: list[Data] = []
+    room = _PIECE_BYTES
+    for part in parts:
+        rest = part
+        if len(rest) >= room:
+            rest = memoryview(rest)
+            while len(rest) >= room:
+                yield b"".join([*joined, rest[:room]]) if joined else rest[:room]
+                joined, rest, room = [], rest[room:], _PIECE_BYTES
+        if rest:
+            joined.append(rest)
+            room -= len(rest)
+    if joined:
+        yield b"".join(joined)
 
 
 def _host(transport: asyncio.Transport) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import random
 import socket
 import ssl
 from collections.abc import AsyncIterator
@@ -20,6 +21,7 @@ from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
 from racos.tls.turnstile import Turnstile
+from tests.garbage import left_to_collector
 from tests.tls.pki import PAST, Pki
 
 
@@ -365,3 +367,49 @@ async def test_who_says_all_at_once_and_leaves_is_heard(pki: Pki) -> None:
             await reader.read()
         writer.close()
         assert server.names == ["alice"]
+
+
+async def test_a_connection_that_has_ended_is_freed_at_once(pki):
+    async with serving(Credentials(pki.settings(), "clients")) as server:
+        context = pki.client(*pki.issue("alice", ()))
+        with left_to_collector() as left:
+            await say(server.port, context, b"words")
+            await asyncio.wait_for(server.closed.wait(), 5)
+    assert not left
+
+
+@asynccontextmanager
+async def connected(pki):
+    """The server's end, and the client's reader."""
+    async with serving(Credentials(pki.settings(), "clients")) as server, asyncio.timeout(10):
+        context = pki.client(*pki.issue("alice", ()))
+        reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context)
+        writer.write(b"a")
+        await reader.readexactly(1)
+        yield *server.open, reader
+        writer.transport.abort()
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_parts_of_any_sizes_arrive_as_they_were(pki, seed):
+    rng, sizes = random.Random(seed), (0, 1, 9, 16384, 65535, 65536, 65537, 131072, 200_000)
+    async with connected(pki) as (stream, reader):
+        for _ in range(20):
+            parts = [rng.randbytes(rng.choice(sizes)) for _ in range(rng.randrange(6))]
+            stream.writelines([rng.choice((bytes, bytearray, memoryview))(each) for each in parts])
+            stream.write(last := rng.randbytes(rng.choice(sizes)))
+            whole = b"".join([*parts, last])
+            assert await reader.readexactly(len(whole)) == whole
+
+
+@pytest.mark.parametrize("parts", [[bytes(1 << 20)], [bytes(9), bytes(2039)] * 512], ids=len)
+async def test_a_long_answer_fills_its_records_and_never_lies_whole_in_openssl(pki, parts):
+    async with connected(pki) as (stream, reader):
+        sent, own = [], stream._socket
+        stream._socket = SimpleNamespace(write=sent.append, writelines=sent.extend)
+        stream.writelines(parts)
+        stream._socket = own
+        own.writelines(sent)
+        assert await reader.readexactly(1 << 20) == bytes(1 << 20)
+    assert sum(map(len, sent)) - (1 << 20) == 64 * 22, "64 records of TLS 1.3"
+    assert max(map(len, sent)) < 70_000
