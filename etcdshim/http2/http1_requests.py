@@ -82,6 +82,7 @@ class Requests:
         try:
             return self._next_read(self._reader)
         except h11.RemoteProtocolError as error:
+            error.__traceback__ = None  # a frame of h11 knows it, and others all that was received
             raise BadRequest(error.error_status_hint, str(error)) from None
 
     def _known_head(self) -> Request | None:

@@ -36,7 +36,8 @@ async def serve(
         call.abandon()
         raise
     if isinstance(answer, GrpcError):
-        raise answer
+        # Not that one: this frame knows it, so only a collection would free the request.
+        raise GrpcError(answer.code, answer.message)
     return answer
 
 

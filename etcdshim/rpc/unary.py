@@ -9,6 +9,7 @@ Requests that are plain, which nearly all are, need no handler: see `UnaryCall`.
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from time import perf_counter
+from traceback import clear_frames
 from typing import TYPE_CHECKING, Any
 
 from etcdshim.http2.frames import INTERNAL_ERROR
@@ -340,14 +341,29 @@ def is_grpc(content_type: bytes) -> bool:
 
 def status_of(call: Call, failure: Exception) -> GrpcError:
     """The status a handler's exception means. One that the handler did not choose is a breakdown:
-    its words are for the log only."""
-    if call.end is not None:
-        return call.end  # what a handler raises while it is being stopped says nothing new
-    status = _first_status(failure)
+    its words are for the log only. The exception ends here, and has no traceback afterwards."""
+    status = call.end  # what a handler raises while it is being stopped says nothing new
     if status is None:
-        report(f"path={call.path}", failure)
-        status = GrpcError(UNAVAILABLE, UNHEALTHY)
-    return status.told_to(call.header)
+        status = _first_status(failure)
+        if status is None:
+            report(f"path={call.path}", failure)
+            status = GrpcError(UNAVAILABLE, UNHEALTHY)
+        status = status.told_to(call.header)
+    _let_go(failure)
+    return status
+
+
+def _let_go(failure: BaseException) -> None:
+    """Its frames have the request and the answers, and mostly something that knows the exception.
+    Only a collection would free them, which comes by the number of objects, not by their size."""
+    if isinstance(failure, BaseExceptionGroup):
+        for each in failure.exceptions:
+            _let_go(each)
+    cause = failure.__cause__ or failure.__context__
+    failure.__traceback__ = failure.__cause__ = failure.__context__ = None
+    while cause is not None:  # it may be the node's own, which is still to be logged
+        clear_frames(cause.__traceback__)
+        cause = cause.__cause__ or cause.__context__
 
 
 def _first_status(failure: Exception) -> GrpcError | None:

@@ -324,7 +324,7 @@ class Store:
         try:
             result = self.apply(command)
         except StoreError as refused:
-            return refused
+            return refused.with_traceback(None)
         assert result is not None
         return result
 

@@ -17,6 +17,6 @@ async def ask(url: str, own_urls: Sequence[str], tls: Credentials | None) -> byt
     try:
         async with asyncio.timeout(HANDSHAKE_SECONDS):
             await dial(asking, parse_url(url), tls)
-            return await asking.answer
+            return await asking.answer()
     finally:
         asking.abort()

@@ -115,8 +115,16 @@ class _Connection(asyncio.BufferedProtocol):
         raise NotImplementedError
 
 
+def _given_up[T]() -> asyncio.Future[T]:
+    """In the place of one that has failed. The frames of its exception know the connection: with
+    its buffers it would wait for a collection, each time that a member is dialled in vain."""
+    future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+    future.cancel()
+    return future
+
+
 class Outgoing(_Connection):
-    """The dialling end. `shaken` resolves when the peer has welcomed us, or fails."""
+    """The dialling end."""
 
     def __init__(
         self,
@@ -141,8 +149,16 @@ class Outgoing(_Connection):
         self.token = 0  # as the peer names this connection; 0 if it takes no second one
         self.on_word: Callable[[bytes], None] | None = None  # what comes back
         loop = asyncio.get_running_loop()
-        self.shaken: asyncio.Future[None] = loop.create_future()
+        self._shaken: asyncio.Future[None] = loop.create_future()
         self.lost = asyncio.Event()
+
+    async def shaken(self) -> None:
+        """Until the peer has welcomed us. Raises why it has not."""
+        try:
+            await self._shaken
+        except Exception:
+            self._shaken = _given_up()
+            raise
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -191,37 +207,44 @@ class Outgoing(_Connection):
         return fields.unpack(info) if len(info) == fields.size else ()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        if not self.shaken.done():
-            self.shaken.set_exception(exc or ConnectionResetError("closed during the handshake"))
-            self.shaken.exception()  # who gave up while it connected never looks at it
+        if not self._shaken.done():
+            self._shaken.set_exception(exc or ConnectionResetError("closed during the handshake"))
+            self._shaken.exception()  # who gave up while it connected never looks at it
         self.lost.set()
         self._on_lost(self)
 
     def _handle(self, frame: Frame) -> None:
-        if self.shaken.done():
+        if self._shaken.done():
             if self.on_word is None:
                 raise FrameError("frame on a connection for sending")
             self.on_word(frame.header)
             return
         self.token = self._own.check_welcome(frame.header, self.lane)
         self.passes_on = passes_on(frame.header)
-        self.shaken.set_result(None)
+        self._shaken.set_result(None)
 
     def _reject(self, error: Exception) -> None:
-        if not self.shaken.done():
-            self.shaken.set_exception(error)
+        if not self._shaken.done():
+            self._shaken.set_exception(error)
         self.transport.abort()
 
 
 class Asking(_Connection):
-    """One question of a member that is to begin. `answer` resolves with what it has to know, or
-    fails."""
+    """One question of a member that is to begin."""
 
     def __init__(self, urls: Sequence[str]) -> None:
         super().__init__()
         self._decoder.limit = ANSWER_BYTES_MAX
         self._question = question(urls)
-        self.answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        self._answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+
+    async def answer(self) -> bytes:
+        """What it has to know. Raises why it is not told."""
+        try:
+            return await self._answer
+        except Exception:
+            self._answer = _given_up()
+            raise
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -231,14 +254,14 @@ class Asking(_Connection):
         self._reject(exc or ConnectionResetError("closed without an answer"))
 
     def _handle(self, frame: Frame) -> None:
-        if not self.answer.done():
-            self.answer.set_result(check_answer(frame.header))
+        if not self._answer.done():
+            self._answer.set_result(check_answer(frame.header))
         self.transport.close()
 
     def _reject(self, error: Exception) -> None:
-        if not self.answer.done():
-            self.answer.set_exception(error)
-            self.answer.exception()  # who gave up never looks at it
+        if not self._answer.done():
+            self._answer.set_exception(error)
+            self._answer.exception()  # who gave up never looks at it
         self.transport.abort()
 
 

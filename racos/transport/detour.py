@@ -87,7 +87,7 @@ class Detour:
         try:
             async with asyncio.timeout(HANDSHAKE_SECONDS):
                 await dial(outgoing, address, self._ports.tls)
-                await outgoing.shaken
+                await outgoing.shaken()
             if not outgoing.lost.is_set():
                 peer.use_detour(outgoing)
                 _log.warning("peer.detour lane=%d through_lane=%d", peer.lane, third)

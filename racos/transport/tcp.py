@@ -360,7 +360,7 @@ class Mesh:
                 outgoing = await self._open(peer, way, address, first)
                 if not outgoing.lost.is_set():
                     self._dialled.add(outgoing)
-                await outgoing.shaken
+                await outgoing.shaken()
             shaken = not outgoing.lost.is_set() and member_id == self._member_ids[peer.lane]
             shaken = shaken and (first is None or not first.lost.is_set())
         except SameNetwork:

@@ -14,6 +14,7 @@ import pytest
 from cluster.spec import free_ports
 from racos.transport.frame import Decoder, encode
 from racos.transport.handshake import HANDSHAKE_BYTES_MAX, Self
+from tests.garbage import left_to_collector
 from tests.tls.pki import Pki
 from tests.transport.test_tcp import CLUSTER, Node, hang_up
 from tests.transport.test_tls import member
@@ -326,3 +327,15 @@ async def test_the_third_keeps_no_more_than_a_queue_for_one_that_does_not_read(s
             first.mesh.send(2, b"end")
             await asyncio.sleep(0.01)
     assert sum(header == b"large" for _, header, _ in last.frames) < 100
+
+
+@pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "TLS"])
+async def test_attempts_that_fail_leave_no_buffers_to_the_collector(site, tmp_path, has_tls):
+    pki = Pki(tmp_path)
+    first, _ = [
+        await site.add(lane, tls=member(pki, f"n{lane}") if has_tls else None) for lane in (0, 1)
+    ]
+    await first.wait_up(1)
+    with left_to_collector() as left:
+        await attempts(first, 2, 10)
+    assert not left

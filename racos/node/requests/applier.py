@@ -232,9 +232,9 @@ class Applier:
         self.commands += 1
         try:
             result = self.store.apply(command, self._loaded, reply is not None, self._preparation)
-        except StoreError as refused:
+        except StoreError as refused:  # its frames would keep the batch, and know the reply
             if reply is not None and not reply.done():
-                reply.set_exception(refused)
+                reply.set_exception(refused.with_traceback(None))
             return True
         finally:
             self._preparation = self._compared = None
@@ -250,7 +250,7 @@ class Applier:
         except StoreError as refused:
             for reply in replies or ():
                 if not reply.done():
-                    reply.set_exception(refused)
+                    reply.set_exception(refused.with_traceback(None))
             return
         for revision, reply in enumerate(replies or (), first):
             if not reply.done():
