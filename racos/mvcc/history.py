@@ -267,6 +267,8 @@ class History:
     def _search_stored(self, first: int, last: int, keys: Bounds) -> _Searched:
         start, chunk = self._chunk_of(first)
         part, stop = chunk[first - start : last + 1 - start], searched(keys)
+        if len(part[0]) >= _PASSED_MAX:  # a long one is searched once
+            return [first], first + 1, len(part[0])
         found = {
             revision: None
             for revision, names in enumerate(part, first)

@@ -23,6 +23,7 @@ from tests.compat.endpoints import channel
 ALL = {"key": b"many/", "range_end": b"many0"}
 KEY = b"many/%08d"
 LEASE = 7
+SCATTER = 7919  # a prime: keys are not taken in the order in which they were put
 OTHER = pb.RequestOp(request_put=pb.PutRequest(key=b"other"))
 AFTERMATH_SECONDS = 1.0  # some work is done after the answer
 PATIENCE_SECONDS = 120.0
@@ -80,6 +81,15 @@ class Asker:
         if deletes:
             self.delete()
             assert all(answer.events for answer in islice(stream, count))
+        stream.cancel()
+
+    def watch_each_past(self) -> None:
+        """One stream asks for the past of each key."""
+        count = self._kv.Range(pb.RangeRequest(**ALL, count_only=True)).count
+        keys = ({"key": KEY % (at * SCATTER % count), "start_revision": 1} for at in range(count))
+        requests = (pb.WatchRequest(create_request=key) for key in keys)
+        stream = WatchStub(self._connection).Watch(requests, timeout=PATIENCE_SECONDS)
+        assert sum(len(answer.events) for answer in islice(stream, 2 * count)) == count
         stream.cancel()
 
     def lease_keys(self) -> None:
@@ -143,6 +153,7 @@ CASES = {
     "a snapshot with them": Case(Asker.snapshot),
     "a watcher for each key": Case(Asker.watch_each, is_fresh=True),
     "a range delete that they see": Case(lambda asker: asker.watch_each(deletes=True)),
+    "a watcher for the past of each key": Case(Asker.watch_each_past, is_fresh=True),
     "800 pages at once": Case(Asker.many_lists, is_fresh=True),
     "500 transactions at once": Case(Asker.many_transactions),
     "500 puts for 1,000 watchers": Case(Asker.many_watchers),
