@@ -169,7 +169,10 @@ class FrameReader:
         start = self._at
         self._at += count
         self._size -= count
-        return self._data[start : self._at]
+        taken = self._data[start : self._at]
+        if not self._size:  # an idle stream does not keep its last message
+            self._data, self._at = b"", 0
+        return taken
 
     def _check(self, flags: int, size: int) -> None:
         if flags > 1:

@@ -1,6 +1,7 @@
 """Framing, timeouts and status text, without a server."""
 
 import gzip
+import tracemalloc
 
 import pytest
 
@@ -112,3 +113,16 @@ def test_gzip() -> None:
     reader.feed(compressed(gzip.compress(bytes(100))) + frame(b"plain"))
     assert reader.next_message() == bytes(100)
     assert reader.next_message() == b"plain"
+
+
+def test_a_reader_does_not_keep_what_it_has_handed_out():
+    reader, whole = FrameReader(1 << 20, ""), frame(bytes(1 << 20))
+    tracemalloc.start()
+    try:
+        reader.feed(whole[:1000])
+        reader.feed(whole[1000:])
+        assert reader.next_message() == bytes(1 << 20)
+        kept, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert kept < 1 << 19
