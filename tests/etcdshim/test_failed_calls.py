@@ -77,9 +77,14 @@ def garbled(path):
     return ask
 
 
+SWAP = {
+    "compare": [{"key": b"k", "target": "MOD", "mod_revision": 0}],
+    "success": [{"request_put": {"key": b"k", "value": b"v", "lease": 5}}],
+}
 CASES = {
     "a put": refused(KVStub, "Put", pb.PutRequest(key=b"k", ignore_lease=True)),
     "a transaction": refused(KVStub, "Txn", pb.TxnRequest(success=[{"request_put": NO_LEASE}])),
+    "a swap": refused(KVStub, "Txn", pb.TxnRequest(**SWAP)),
     "a revocation": refused(LeaseStub, "LeaseRevoke", pb.LeaseRevokeRequest(ID=5)),
     "JSON": refused_by_http(post(b"/v3/kv/put", {"key": "aw==", "lease": 5}), b"404"),
     "no HTTP": refused_by_http(bytes(100), b"400"),

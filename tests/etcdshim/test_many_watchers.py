@@ -142,11 +142,13 @@ async def test_a_jump_of_the_state_costs_little_for_each_watcher_and_loses_no_ev
         await client.settle()
         _, lines = await counted_turns(jump())
         assert lines < 6 * MANY
+        await server.put(KEYS[-1])
         client.stream.reading.set()
         await caught_up(server)
         await server.put(KEYS[-1])
         found = [summary(answer) for answer in await client.settle()]
-    assert found == [[], [("put", KEYS[-1], 2)], [("put", KEYS[-1], 10_003)]]
+    revisions = [revision for events in found for _, _, revision in events]
+    assert revisions == [2, 10_003, 10_004]
 
 
 def tick(server):
@@ -183,3 +185,24 @@ async def test_to_ask_for_progress_costs_nothing_for_each_watcher():
     async with server.watch() as client:
         await create(client, [{"key": key} for key in KEYS])
         assert await longest_turn(client, 1, client.ask_progress) < MANY / 10
+
+
+async def test_no_notice_goes_to_who_has_left_meanwhile_or_begins_later():
+    server, notified = make_server(), {"key": b"k", "progress_notify": True}
+    async with server.watch() as client:
+        await create(client, [{**notified, "start_revision": 9}] + [notified] * (MANY - 1))
+        tick(server)
+        client.cancel(MANY - 1)
+        answers = await client.settle()
+    assert [each.watch_id for each in answers if not each.canceled] == list(range(1, MANY - 1))
+
+
+async def test_notices_that_wait_for_room_end_with_their_stream():
+    server, before = limited(watch_outbox_entries=1), asyncio.all_tasks()
+    async with server.watch() as client:
+        await create(client, [{"key": b"k", "progress_notify": True}] * 3)
+        client.stream.reading.clear()
+        tick(server)
+        await client.settle()
+    await client.settle()
+    assert asyncio.all_tasks() == before

@@ -215,3 +215,16 @@ def test_long_keys_count_towards_the_events_in_memory(write):
     finally:
         tracemalloc.stop()
     assert room / 4 < with_store - shelf_alone < room * 1.2
+
+
+@pytest.mark.parametrize("recent_bytes", [0, 1 << 30], ids=["stored", "recent"])
+def test_of_a_long_revision_and_those_around_it_a_reader_gets_its_own_keys(recent_bytes):
+    store = Store(recent_bytes=recent_bytes)
+    long = Txn((), tuple(Put(b"k%d" % number) for number in range(5000)))
+    for command in (long, Put(b"k7"), long, Put(b"other")):
+        store.apply(command)
+    store.commit()
+    for key, revisions in ((b"k7", [2, 3, 4]), (b"other", [5])):
+        found = store.history(2, 5, bounds_of([(key, key + b"\0")]))
+        events = [(revision, event.kv.key) for revision, events in found for event in events]
+        assert events == [(revision, key) for revision in revisions]

@@ -12,6 +12,7 @@ from cluster.spec import lay_out
 from racos.mvcc.command import LeaseGrant, Put
 from racos.mvcc.lease import Lease
 from racos.mvcc.members.commands import MemberLeave, MembersFound, Occupant
+from racos.node.garbage import building_state
 from racos.node.node import Node
 from racos.node.settings.config import parse
 from racos.node.settings.identity import identify
@@ -100,3 +101,10 @@ async def test_so_it_is_when_the_state_of_another_member_is_taken(tmp_path, capl
         async with Node(config, identify(config), pytest.fail) as again:
             assert await replaced(again)
     assert "state.taken" in caplog.text
+
+
+def test_old_objects_are_looked_at_again_once_a_state_is_built():
+    before = gc.get_threshold()
+    with building_state():
+        assert gc.get_threshold() != before
+    assert gc.get_threshold() == before

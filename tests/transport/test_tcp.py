@@ -18,6 +18,7 @@ from racos.transport.asking import ask
 from racos.transport.frame import Buffer, Decoder, encode
 from racos.transport.handshake import Refused, Self, parse_url
 from racos.transport.tcp import Mesh, PeerStatistics
+from tests.garbage import left_to_collector
 from tests.timing import assert_time
 
 CLUSTER = 0xC1
@@ -538,3 +539,13 @@ async def test_a_new_member_asks_who_the_members_are(cluster: Cluster) -> None:
         await ask(url, ["http://other:1"], None)
     with pytest.raises(OSError):
         await ask(f"http://127.0.0.1:{free_ports(1)[0]}", ["http://new:1"], None)
+
+
+async def test_a_question_that_is_refused_leaves_no_buffer_to_the_collector(cluster):
+    ports = free_ports(1)
+    await cluster.add(Node(0, ports, on_question=lambda _: b""))
+    with left_to_collector() as left:
+        with contextlib.suppress(Refused):
+            await ask(f"http://127.0.0.1:{ports[0]}", ["http://other:1"], None)
+        await asyncio.sleep(0.05)
+    assert not left
