@@ -361,8 +361,10 @@ def _let_go(failure: BaseException) -> None:
             _let_go(each)
     cause = failure.__cause__ or failure.__context__
     failure.__traceback__ = failure.__cause__ = failure.__context__ = None
-    while cause is not None:  # it may be the node's own, which is still to be logged
-        clear_frames(cause.__traceback__)
+    seen: set[int] = set()  # one that was raised twice may be its own cause
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        clear_frames(cause.__traceback__)  # no more: it may be the node's, and still to be logged
         cause = cause.__cause__ or cause.__context__
 
 

@@ -12,7 +12,8 @@ from etcdshim.gateway.app import Gateway
 from etcdshim.monitoring.http import HttpApp
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.pb.rpc_pb2_grpc import KVStub, LeaseStub
-from etcdshim.rpc.asgi import GrpcApp
+from etcdshim.rpc.asgi import Call, GrpcApp, GrpcError
+from etcdshim.rpc.unary import status_of
 from etcdshim.server import NodeBackend, NodeHealth
 from racos.node.node import Node
 from racos.node.settings.identity import identify
@@ -100,3 +101,12 @@ async def test_all_of_it_is_freed_at_once(ask, tmp_path):
             await ask(address)
             await all_ended(app)
     assert not left
+
+
+async def test_a_cause_keeps_its_place_for_the_log_and_may_be_its_own_cause():
+    with pytest.raises(OSError) as caught:
+        raise OSError
+    cause, between, failure = caught.value, ValueError(), GrpcError(14, "text")
+    failure.__cause__, cause.__context__, between.__cause__ = cause, between, cause
+    assert status_of(Call("/", {}, None, asyncio.get_running_loop()), failure) is failure
+    assert cause.__traceback__ is not None
