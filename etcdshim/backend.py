@@ -239,7 +239,8 @@ class Backend(Protocol):
         too old, or if a compaction comes while they are gone through.
 
         start == compact_revision is allowed and yields a tombstone kept there (etcd #19179).
-        Without `prev_kv`, events may lack the previous versions.
+        Without `prev_kv`, events may lack the previous versions. Those of a long revision may be
+        `Deferred`.
         """
 
     def subscribe(self, listener: Callable[[int, int], None]) -> Callable[[], None]:

@@ -13,6 +13,7 @@ from etcdshim.watches.hub import Watcher
 from etcdshim.watches.index import WatcherIndex
 from racos.mvcc.bounds import Bounds, bounds_of
 from racos.mvcc.command import Event
+from racos.mvcc.lazy import Deferred
 from racos.mvcc.steps import Steps, finish
 
 _EVENTS_PER_STEP = 128  # a few milliseconds, if they are not in memory
@@ -152,7 +153,8 @@ def read_in_steps(
     prev_kv = any(watcher.prev_kv for watcher in watchers)
     seen = 0
     while first <= (last := min(end, newest())):
-        for revision, events in backend.history(first, last, found.keys, prev_kv):
+        for revision, given in backend.history(first, last, found.keys, prev_kv):
+            events = (yield from given.steps()) if type(given) is Deferred else given
             if not events:
                 yield
             for event in events:

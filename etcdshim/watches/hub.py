@@ -262,6 +262,7 @@ class Hub:
             try:
                 # At once, even if they have to wait: the next command may be a compaction.
                 found = list(self._backend.history(self._target + 1, last))
+                self._backlog += sum([min(len(events), FEW_EVENTS) for _, events in found])
             except Compacted:
                 # Compacted before we were told: those who needed it will learn so by themselves.
                 self._lose_synced(last)
@@ -270,7 +271,6 @@ class Hub:
                 self._fail(failure)
                 found = []
             self._pending += found
-            self._backlog += sum([min(len(events), FEW_EVENTS) for _, events in found])
             self._target = last
             if self._steps is None:
                 self._go_on(self._dispatch_all())

@@ -1,18 +1,29 @@
 """What a revision did to one key: as it was written, until somebody wants the event."""
 
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from racos.mvcc.bounds import Bounds, searched
+from racos.mvcc.bounds import EVERY_KEY, Bounds, searched
 from racos.mvcc.command import Event, KeyValue, Value
 from racos.mvcc.encoding import INLINE, KIND_AT, decode_record, encode_record
 
-__all__ = ["Change", "Written", "event_of", "names_of", "renamed", "rewritten", "within"]
+__all__ = [
+    "Change",
+    "Name",
+    "Written",
+    "event_of",
+    "names_of",
+    "names_within",
+    "renamed",
+    "rewritten",
+    "within",
+]
 
 # The key; its new record, None if it was deleted; and the record before, None if it was not live.
 type Written = tuple[bytes, bytes | None, bytes | None]
 type Change = Event | Written
+type Name = tuple[bool, bytes]  # of a change: whether it deletes, and the key
 # Values that were coded anew, by the key and the value as it was.
 type _Recoded = Mapping[tuple[bytes, Value], Value]
 
@@ -32,8 +43,7 @@ def event_of(change: Change, revision: int) -> Event:
     return _new(Event, (record is None, kv, before))
 
 
-def names_of(changes: Iterable[Change]) -> list[tuple[bool, bytes]]:
-    """Whether each deleted its key, and the key."""
+def names_of(changes: Iterable[Change]) -> list[Name]:
     return [
         (each[0], each[1].key) if isinstance(each, Event) else (each[1] is None, each[0])
         for each in changes
@@ -48,6 +58,14 @@ def within(changes: Iterable[Change], keys: Bounds) -> list[Change]:
         for each in changes
         if bisect_right(keys, each[1].key if type(each) is Event else each[0], 0, stop) & 1
     ]
+
+
+def names_within(names: Sequence[Name], keys: Bounds) -> Sequence[Name]:
+    """As `within`."""
+    if keys == EVERY_KEY:
+        return names
+    stop = searched(keys)
+    return [name for name in names if bisect_right(keys, name[1], 0, stop) & 1]
 
 
 def renamed(change: Change, values: _Recoded) -> Change:

@@ -57,6 +57,7 @@ coded_name: Final = Struct("<QHI").pack  # (round, lane, index): as it stands th
 _FRAGMENT_DIGEST = "16s"
 _REVISION = Struct(">Q")
 _COUNT = Struct("<I")
+encode_count: Final = _COUNT.pack  # of a revision's changes
 _CHANGE = Struct("<BI")  # is_delete, length of key
 _ONE_PUT = Struct("<IBI")
 _LEASE_KEY = Struct(">q")
@@ -193,8 +194,18 @@ def revision_of_changes(entry: bytes) -> int:
 
 def encode_changes(changes: Sequence[tuple[bool, bytes]]) -> bytes:
     """One revision: (is_delete, key) of its changes in order."""
-    listed = [_CHANGE.pack(is_delete, len(key)) + key for is_delete, key in changes]
-    return _COUNT.pack(len(listed)) + b"".join(listed)
+    return _COUNT.pack(len(changes)) + encode_names(changes)
+
+
+def encode_names(changes: Iterable[tuple[bool, bytes]]) -> bytes:
+    """A part of what follows `encode_count` in `encode_changes`."""
+    return b"".join([_CHANGE.pack(is_delete, len(key)) + key for is_delete, key in changes])
+
+
+def count_of_changes(data: bytes) -> int:
+    """Of the first revision."""
+    count: int = _COUNT.unpack_from(data)[0]
+    return count
 
 
 def encode_put(key: bytes) -> bytes:

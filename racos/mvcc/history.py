@@ -2,21 +2,34 @@
 
 The newest ones are in memory as they were made, because that is what watchers follow; all are on
 the shelf, as the names of the keys each revision changed. Their versions are the key index's.
+A long revision has an entry of the shelf to itself, so nobody has to pass it to get to another.
 """
 
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import cache, partial
 from itertools import chain, islice
+from operator import itemgetter
 
 from racos.mvcc.bounds import EVERY_KEY, Bounds, searched
-from racos.mvcc.changes import Change, Written, event_of, names_of, renamed, rewritten, within
+from racos.mvcc.changes import (
+    Change,
+    Written,
+    event_of,
+    names_of,
+    names_within,
+    renamed,
+    rewritten,
+    within,
+)
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import (
     CHANGES,
     NamedChange,
     after,
     changes_key,
+    count_of_changes,
     decode_changes,
     encode_changes,
     encode_put,
@@ -26,10 +39,12 @@ from racos.mvcc.encoding import (
 )
 from racos.mvcc.errors import Compacted, Inconsistent
 from racos.mvcc.keyindex import KeyIndex, Replaced
-from racos.mvcc.lazy import Lazy
+from racos.mvcc.lazy import Deferred, Lazy
+from racos.mvcc.longnames import LONG, NameWriter, each_name, gather, read_lazily, select
 from racos.mvcc.records import RECORD_OVERHEAD_BYTES
 from racos.mvcc.replay import Names, differ, replay, replay_all
 from racos.mvcc.shelf import Shelf
+from racos.mvcc.steps import Steps
 from racos.mvcc.sums import version_hash
 from racos.mvcc.usage import Usage
 
@@ -42,6 +57,7 @@ FIRST_WRITE = 2  # revision 1 is the empty store
 RECENT_BYTES = 16 << 20
 FEW_EVENTS = 512  # of a revision, are made at once
 _ALL = slice(None)
+_KEY = itemgetter(1)  # of a name
 _CHUNK_REVISIONS_MAX = 1024  # in one entry on the shelf
 _READ_AHEAD_BYTES = 8 << 10  # of such entries; a client that writes alone leaves one for each put
 # Events of several revisions that are made at once; the fewest again if they had so many bytes.
@@ -64,12 +80,14 @@ class History:
         "_chunk",
         "_first_recent",
         "_index",
+        "_long",
         "_recent",
         "_saved",
         "_shelf",
         "_sizes",
         "_spared",
         "_written",
+        "owes",
     )
 
     def __init__(
@@ -80,6 +98,8 @@ class History:
         self._first_recent = newest + 1  # revision of _recent[0]
         self._recent: list[Entry] = []
         self._saved = newest  # the shelf has everything up to this revision
+        self._long: dict[int, NameWriter] = {}  # of the revisions above that
+        self.owes = False  # whether `settle` has something to do
         # What was saved at a time, of that which is in memory: revisions, and about how many bytes.
         self._sizes: deque[tuple[int, int]] = deque()
         self._bytes = 0  # all of them
@@ -96,6 +116,12 @@ class History:
     def append(self, changes: list[Change]) -> None:
         """Record the next revision."""
         self._recent.append(changes)
+        if len(changes) >= LONG:
+            self._begin_long(changes)
+
+    def _begin_long(self, changes: list[Change]) -> None:
+        self._long[self.newest] = NameWriter(changes)
+        self.owes = True
 
     def extend(self, entries: Iterable[Entry]) -> None:
         """Record the next revisions; one that is no list is of a put."""
@@ -105,6 +131,7 @@ class History:
         """Go on at `revision`, if that is further than the next one; what was before is dropped."""
         if self.newest < revision - 1:
             self._recent = []
+            self._long.clear()
             self._sizes.clear()
             self._bytes = 0
             self._first_recent = revision
@@ -119,6 +146,8 @@ class History:
             self._recent[-1] = [last, event]
         elif last:
             last.append(event)
+            if len(last) == LONG:
+                self._begin_long(last)
         else:  # that list may stand for several revisions
             self._recent[-1] = [event]
 
@@ -126,19 +155,34 @@ class History:
         """Record that nothing happened up to `revision`, as far as it is not recorded."""
         self._recent += [[]] * (revision - self.newest)
 
+    def settle(self, changes_max: int) -> None:
+        """Work out so many names of long revisions; `save` does all that is left."""
+        for writer in self._long.values():
+            changes_max -= writer.step(changes_max)
+        self.owes = any(writer.left for writer in self._long.values())
+
     def save(self) -> None:
         """Write what was appended since the last time to the shelf, and bound the memory."""
-        while self._saved < self.newest:
+        newest, size = self.newest, 0
+        unsaved = newest - self._saved
+        while self._saved < newest:
             start = self._saved + 1
             first = start - self._first_recent
-            entries = self._recent[first : first + _CHUNK_REVISIONS_MAX]
-            data, changes = _encode(entries)
+            if start in self._long:
+                count, data = 1, self._long.pop(start).finish()
+                changes = len(self._recent[first])
+            else:
+                count = min(_CHUNK_REVISIONS_MAX, next(iter(self._long), newest + 1) - start)
+                data, changes = _encode(self._recent[first : first + count])
             self._shelf.put(changes_key(start), data)
-            self._saved += len(entries)
-            written, self._written = self._written, self._index.written_bytes
+            self._saved += count
             # A change has its own copy of its key, which is not in its record.
-            size = self._written - written + len(data) + changes * 2 * RECORD_OVERHEAD_BYTES
-            self._sizes.append((len(entries), size))
+            size += len(data) + changes * 2 * RECORD_OVERHEAD_BYTES
+        self.owes = False
+        if unsaved:
+            written, self._written = self._written, self._index.written_bytes
+            size += self._written - written
+            self._sizes.append((unsaved, size))
             self._bytes += size
         while self._bytes > self._bytes_max:
             self._shorten(self._bytes_max * 3 // 4)
@@ -157,7 +201,8 @@ class History:
         there may be none: see `keeps_replaced`.
 
         More than `FEW_EVENTS` are made when they are looked at. If a compaction may come before
-        that, `compacted` tells its revision then, and looking may raise Compacted.
+        that, `compacted` tells its revision then, and looking may raise Compacted. Those that have
+        to be searched for among very many are `Deferred`.
         """
         if revision < FIRST_WRITE:
             return ()
@@ -169,14 +214,15 @@ class History:
             if keys == EVERY_KEY and not is_bare:
                 return (event_of(entry, revision),)
             entry = [entry]
-        if keys != EVERY_KEY:
-            entry = within(entry, keys)
+        if keys == EVERY_KEY:
+            return _made(revision, entry, is_bare)
+        if len(entry) < LONG:
+            return _made(revision, within(entry, keys), is_bare)
 
-        def make(part: slice) -> Sequence[Event]:
-            return _told(revision, [event_of(each, revision) for each in entry[part]], is_bare)
+        def steps() -> Steps[Sequence[Event]]:
+            return _made(revision, (yield from gather(entry, partial(within, keys=keys))), is_bare)
 
-        is_long = len(entry) > FEW_EVENTS and differ(names_of(entry))
-        return Lazy(len(entry), make) if is_long else make(_ALL)
+        return Deferred(steps)
 
     def between(
         self, first: int, last: int, keys: Bounds, compacted: Callable[[], int], prev_kv: bool
@@ -216,7 +262,7 @@ class History:
             if count <= 0 or revision >= first + len(chunk):
                 break
             names = chunk[revision - first]
-            if len(names) > FEW_EVENTS or not differ(names := _within(names, keys)):
+            if len(names) > FEW_EVENTS or not differ(names := names_within(names, keys)):
                 break
             found[revision] = names
             count -= len(names)
@@ -225,14 +271,21 @@ class History:
     def _stored_events(
         self, revision: int, keys: Bounds, compacted: Callable[[], int], prev_kv: bool = True
     ) -> Sequence[Event]:
-        names = _within(self._names(revision), keys)
+        def made(names: Names, are_apart: bool) -> Sequence[Event]:
+            def make(part: slice) -> Sequence[Event]:
+                is_bare = self._is_bare(revision, compacted())
+                return _told(revision, replay(self._index, revision, names[part], prev_kv), is_bare)
 
-        def make(part: slice) -> Sequence[Event]:
-            is_bare = self._is_bare(revision, compacted())
-            return _told(revision, replay(self._index, revision, names[part], prev_kv), is_bare)
+            return Lazy(len(names), make) if len(names) > FEW_EVENTS and are_apart else make(_ALL)
 
-        is_long = len(names) > FEW_EVENTS and differ(names)
-        return Lazy(len(names), make) if is_long else make(_ALL)
+        def steps() -> Steps[Sequence[Event]]:
+            return made(*(yield from select(names, keys)))
+
+        names = self._names(revision)
+        if len(names) >= LONG:
+            return Deferred(steps)
+        wanted = names_within(names, keys)
+        return made(wanted, differ(wanted))
 
     def _is_bare(self, revision: int, compact_revision: int) -> bool:
         """Whether its events have no previous versions. Raises Compacted."""
@@ -267,7 +320,7 @@ class History:
     def _search_stored(self, first: int, last: int, keys: Bounds) -> _Searched:
         start, chunk = self._chunk_of(first)
         part, stop = chunk[first - start : last + 1 - start], searched(keys)
-        if len(part[0]) >= _PASSED_MAX:  # a long one is searched once
+        if len(part[0]) >= LONG:  # a long one is searched once
             return [first], first + 1, len(part[0])
         found = {
             revision: None
@@ -288,7 +341,7 @@ class History:
                     found.append(revision)
                 continue
             changes += len(entry)
-            if len(entry) >= _PASSED_MAX or within(entry, keys):  # a long one is searched once
+            if len(entry) >= LONG or within(entry, keys):  # a long one is searched once
                 found.append(revision)
             if changes >= _PASSED_MAX:
                 break
@@ -351,7 +404,7 @@ class History:
         """The versions that this revision replaced; None if they are many, large, or not all there
         any more."""
         try:
-            if len(self.changed_keys(revision)) > _REPLACED_MAX:
+            if any(islice(self.changed_keys(revision), _REPLACED_MAX, _REPLACED_MAX + 1)):
                 return None
             events = list(self.events(revision, 0))
         except Inconsistent:
@@ -368,12 +421,12 @@ class History:
         size = usage.inline_bytes + usage.coded_bytes
         return found.values() if size <= _REPLACED_BYTES_MAX else None
 
-    def changed_keys(self, revision: int) -> list[bytes]:
+    def changed_keys(self, revision: int) -> Iterator[bytes]:
         """Those of its events, which are not made for that. Raises Inconsistent."""
         if revision < self._first_recent:
-            return [key for _, key in self._names(revision)]
+            return map(_KEY, self._names(revision))
         entry = self._recent[revision - self._first_recent]
-        return [key for _, key in names_of(entry)] if isinstance(entry, list) else [entry[0]]
+        return map(_KEY, each_name(entry if isinstance(entry, list) else [entry]))
 
     def changes_since(self, revision: int) -> Iterator[NamedChange]:
         """Those above `revision` in order, up to the one that is the newest when they end. Some
@@ -390,7 +443,7 @@ class History:
             entry = self._recent[revision - self._first_recent]
             if isinstance(entry, list):
                 alone = revision if len(entry) == 1 else 0
-                yield from ((alone, is_delete, key) for is_delete, key in names_of(entry))
+                yield from ((alone, is_delete, key) for is_delete, key in each_name(entry))
             else:
                 yield revision, False, entry[0]
             revision += 1
@@ -415,7 +468,8 @@ class History:
         first, chunk = self._chunk
         if not first <= revision < first + len(chunk):
             first, data = self._find_chunk(revision)
-            chunk = [*decode_changes(data)]
+            is_long = revision == first and count_of_changes(data) >= LONG
+            chunk = [read_lazily(data)] if is_long else [*decode_changes(data)]
             if revision >= first + len(chunk):
                 raise _unknown(revision)
             if len(data) < _READ_AHEAD_BYTES:
@@ -471,11 +525,21 @@ def _unknown(revision: int) -> Inconsistent:
     return Inconsistent(f"history of revision {revision}: nothing says what changed")
 
 
-def _within(names: Names, keys: Bounds) -> Names:
-    if keys == EVERY_KEY:
-        return names
-    stop = searched(keys)
-    return [name for name in names if bisect_right(keys, name[1], 0, stop) & 1]
+def _made(revision: int, changes: Sequence[Change], is_bare: bool) -> Sequence[Event]:
+    """The events of changes in memory: all that a revision made to their keys."""
+
+    def make_all() -> Sequence[Event]:
+        return _told(revision, [event_of(each, revision) for each in changes], is_bare)
+
+    if len(changes) <= FEW_EVENTS:
+        return make_all()
+    whole = cache(make_all)
+
+    def make(part: slice) -> Sequence[Event]:
+        events = [event_of(each, revision) for each in changes[part]]
+        return _told(revision, events, is_bare) if _are_first(revision, events) else whole()[part]
+
+    return Lazy(len(changes), make)
 
 
 def _inline_bytes(events: Iterable[Event]) -> int:
@@ -490,9 +554,14 @@ def _told(revision: int, events: Sequence[Event], is_bare: bool) -> Sequence[Eve
     return events if len(events) < 2 else _since(revision, events)
 
 
+def _are_first(revision: int, events: Sequence[Event]) -> bool:
+    """Whether none has replaced what the revision itself has made."""
+    return all(event.prev_kv is None or event.prev_kv.mod_revision < revision for event in events)
+
+
 def _since(revision: int, events: Sequence[Event]) -> Sequence[Event]:
     """The events of one revision with what each key was before it."""
-    if all(event.prev_kv is None or event.prev_kv.mod_revision < revision for event in events):
+    if _are_first(revision, events):
         return events
     before: dict[bytes, KeyValue | None] = {}
     found = []

@@ -62,6 +62,7 @@ from racos.mvcc.usage import Usage
 EVERYTHING = 1 << 62  # more than there are
 PRESENT = FINAL_NUMBER + 1  # in place of the number of a past version
 _VERSIONS_AT_ONCE = 256
+_FORGOTTEN_MAX = 32768  # to look for more keys in the cache takes longer than to empty it
 _KEY = itemgetter(0)
 
 type Moved = tuple[bytes, int, int]  # a key, the lease that it had, and the one it has now
@@ -359,7 +360,10 @@ class KeyIndex:
         self._number = self.number_at(revision) + len(names) - 1
         self._changing = revision
         self._shelf.put_many(gone, in_pieces=True)
-        self._records.forget(names)
+        if len(names) > _FORGOTTEN_MAX:
+            self._records.forget_all()
+        else:
+            self._records.forget(names)
         self.usage.versions += len(names)  # tombstones
         self.usage.inline_bytes += (names_bytes := sum(map(len, names)))
         self._deaths.note(names, names_bytes, revision)

@@ -5,7 +5,9 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import eq
 from typing import Final, overload
 
-__all__ = ["Lazy"]
+from racos.mvcc.steps import Steps, finish
+
+__all__ = ["Deferred", "Lazy"]
 
 _MADE_AT_ONCE: Final = 64
 
@@ -42,6 +44,43 @@ class Lazy[T](Sequence[T]):
         if not isinstance(other, tuple | Lazy):
             return NotImplemented
         return len(other) == self._count and all(map(eq, self, other, strict=True))
+
+    def __hash__(self) -> int:
+        return hash(tuple(self))
+
+
+class Deferred[T](Sequence[T]):
+    """The items that `steps` end with. Who can pause goes through these; for anybody else the
+    first look does all of them."""
+
+    __slots__ = ("_items", "steps")
+
+    def __init__(self, steps: Callable[[], Steps[Sequence[T]]]) -> None:
+        self.steps = steps
+        self._items: Sequence[T] | None = None
+
+    def _finished(self) -> Sequence[T]:
+        if self._items is None:
+            self._items = finish(self.steps())
+        return self._items
+
+    def __len__(self) -> int:
+        return len(self._finished())
+
+    @overload
+    def __getitem__(self, index: int) -> T: ...
+
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[T]: ...
+
+    def __getitem__(self, index: int | slice) -> T | Sequence[T]:
+        return self._finished()[index]
+
+    def __iter__(self) -> Iterator[T]:
+        return iter(self._finished())
+
+    def __eq__(self, other: object) -> bool:
+        return self._finished() == other
 
     def __hash__(self) -> int:
         return hash(tuple(self))

@@ -118,6 +118,9 @@ class Records:
                 for key in keys:
                     cache.pop(key, None)
 
+    def forget_all(self) -> None:
+        self._young, self._old, self._young_bytes = {}, {}, 0
+
     def _cached(self, keys: Sequence[bytes]) -> list[bytes | None]:
         young, old = self._young.get, self._old.get
         return [young(key) or old(key) for key in keys]

@@ -7,7 +7,7 @@ key's past: only if it is wanted, and not among the events. A deletion always ta
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from racos.mvcc.changes import event_of
+from racos.mvcc.changes import Name, event_of
 from racos.mvcc.command import Event, KeyValue
 from racos.mvcc.encoding import record_fields
 from racos.mvcc.errors import Inconsistent
@@ -15,7 +15,7 @@ from racos.mvcc.keyindex import PRESENT, KeyIndex
 
 __all__ = ["Names", "differ", "replay", "replay_all"]
 
-type Names = Sequence[tuple[bool, bytes]]  # of changes: whether it deletes, and the key
+type Names = Sequence[Name]
 
 
 def differ(names: Names) -> bool:

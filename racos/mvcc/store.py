@@ -465,7 +465,7 @@ class Store:
     def commit(self, sequence: int = 0) -> None:
         """Make all that was applied one step of the shelf, which rests on a record of the log."""
         if self._index.owed:
-            self.settle()
+            self._index.settle()
         self._history.save()
         leases, usage = self.leases, self._index.usage
         counters = Counters(
@@ -489,12 +489,14 @@ class Store:
     @property
     def owes(self) -> bool:
         """Whether a deletion of many keys has left something for `settle`."""
-        return self._index.owed > 0
+        return self._index.owed > 0 or self._history.owes
 
     def settle(self, keys_max: int | None = None) -> None:
         """Do some of that, for so many keys at most. Whoever needs it has all of it done: `commit`,
         and who reads the past."""
-        self._index.settle(EVERYTHING if keys_max is None else keys_max)
+        count = EVERYTHING if keys_max is None else keys_max
+        self._index.settle(count)
+        self._history.settle(count)
 
     def compact_some(self, versions_max: int, pieces: Pieces = at_once) -> bool:
         """Drop some of what compaction took out of sight; whether nothing is left to drop, or
@@ -529,7 +531,7 @@ class Store:
 
     def view(self) -> View:
         """The store as it is now, to be read while writes go on. Close it."""
-        self.settle()
+        self._index.settle()
         view = View(
             self._index, self._history, self.revision, self.compact_revision, self._views.remove
         )
@@ -550,7 +552,7 @@ class Store:
     def mark(self) -> Mark | None:
         """What `StateSum.of` needs to know of the state as it is now; None while the store `owes`
         something, as that is not worked out then."""
-        if self._index.owed:
+        if self._index.owed or self._history.owes:
             return None
         sums, leases, past = self.sums, self.leases, None
         if self._compacted >= self.compact_revision:
@@ -749,7 +751,7 @@ class Store:
             self._history.append(run.changes)
             self.revision += 1
         if 0 < self._index.owed <= KEYS_PER_STEP:  # not worth a step of its own
-            self.settle()
+            self._index.settle()
 
     def _check_readable(self, revision: int) -> None:
         if revision > self.revision:

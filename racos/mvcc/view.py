@@ -128,7 +128,7 @@ class View:
         assert self.first <= revision <= self.revision
         return self._while_open(self._history).events(revision, self.compact_revision)
 
-    def changed_keys(self, revision: int) -> list[bytes]:
+    def changed_keys(self, revision: int) -> Iterator[bytes]:
         """The keys of `changes` alone, for far less."""
         assert self.first <= revision <= self.revision
         return self._while_open(self._history).changed_keys(revision)

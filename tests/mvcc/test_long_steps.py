@@ -3,6 +3,7 @@ moment; so they do for who reads the events of a large revision. Work is counted
 or searches, so a busy machine says the same as a quiet one."""
 
 import tracemalloc
+from contextlib import closing
 
 import pytest
 
@@ -24,12 +25,14 @@ from racos.mvcc.command import (
     SortTarget,
     Txn,
 )
+from racos.mvcc.encoding import changes_key
 from racos.mvcc.errors import Compacted
 from racos.mvcc.fingerprint import Fingerprint
 from racos.mvcc.shelf import MemoryShelf
 from racos.mvcc.steps import finish
 from racos.mvcc.store import Store
 from racos.node.requests.applier import Applier
+from racos.storage.index import Index
 from tests.backup.files import backup
 from tests.lines import counted
 from tests.mvcc.test_rewind import CountingShelf
@@ -260,7 +263,7 @@ def test_the_events_of_a_large_revision_are_looked_up_when_they_are_read():
     ((_, events),) = store.history(revision, revision)
     assert next(iter(events)).kv.key == b"pods/00000"
     view = store.view()
-    assert view.changed_keys(revision) == names(3000)
+    assert list(view.changed_keys(revision)) == names(3000)
     view.close()
     assert shelf.searches < 100
 
@@ -380,3 +383,107 @@ def test_a_few_keys_at_an_old_revision_cost_no_more_for_what_happened_to_others(
     page, lines = served(store, request)
     assert page == expected._replace(revision=store.revision)
     assert lines < 1500
+
+
+def emptied(recent_bytes):
+    """All pods were deleted at once, between two puts of the same step."""
+    store = Store(recent_bytes=recent_bytes)
+    put(store, names(KEYS))
+    for command in (Put(b"before"), DeleteRange(b"pods/", b"pods0"), Put(b"behind")):
+        store.apply(command)
+    store.commit()
+    return store, store.revision - 1
+
+
+KEPT = pytest.mark.parametrize("recent_bytes", [1 << 30, 0], ids=["in memory", "on the shelf"])
+
+
+@pytest.mark.parametrize("is_read", [False, True], ids=["alone", "its past is read at once"])
+def test_a_deletion_until_its_step_is_made(tmp_path, is_read):
+    shelf = Index(tmp_path / "index", member_id=1, cluster_id=1)  # the other one is all Python
+    store, keys = Store(shelf), names(2 * KEYS)
+    put(store, keys)
+    applier = Applier(store, lambda *_: None, lambda *_: None)
+    applier.add(0, [DeleteRange(b"pods/", b"pods0")], None)
+
+    def steps():
+        while applier.waiting:
+            yield applier.run(in_steps=True)
+        if is_read:
+            assert store.range(Range(b"pods/00007", revision=KEYS)).count == 1
+        while store.owes:
+            yield applier.run(in_steps=True)
+        assert applier.notes[-1][1] is not None
+        store.commit()
+
+    with closing(shelf):
+        assert counted(steps())[1] < (2 * LINES_MAX if is_read else LINES_MAX / 2)
+        ((_, events),) = Store(shelf).history(store.revision, store.revision)
+        assert [event.kv.key for event in events] == keys
+
+
+@KEPT
+@pytest.mark.parametrize(
+    ("key", "end", "first", "stop"),
+    [(b"pods/00007", b"", 7, 8), (b"pods/1", b"pods/2", 10_000, KEYS), (b"\0", b"\0", 0, KEYS)],
+    ids=["a key", "a range", "all keys"],
+)
+def test_a_watcher_that_begins_at_a_large_deletion(recent_bytes, key, end, first, stop):
+    store, revision = emptied(recent_bytes)
+    request = pb.WatchCreateRequest(key=key, range_end=end, start_revision=revision)
+    watcher = Watcher(None, 0, request, Limits())
+    piece, lines = counted(read_in_steps(store, [watcher], lambda: revision, Limits()))
+    assert [each.event.kv.key for each in piece.events[watcher]] == names(KEYS)[first:stop]
+    assert lines < (LINES_MAX / 2 if recent_bytes else LINES_MAX)
+
+
+@KEPT
+def test_what_else_looks_at_a_large_deletion(recent_bytes):
+    store, revision = emptied(recent_bytes)
+    view = store.view()
+
+    def steps():
+        yield next(iter(view.changed_keys(revision)))
+        view.close()
+        yield len(next(store.history(revision + 1, revision + 1))[1])
+        store.apply(Compact(revision))
+        yield store.compact_some(100)
+
+    assert counted(steps())[1] < LINES_MAX / 3
+
+
+def test_a_page_before_a_large_deletion_that_is_in_memory():
+    store, revision = emptied(1 << 30)
+    page, lines = served(store, ALL._replace(revision=revision - 1, limit=3))
+    assert [kv.key for kv in page.kvs] == names(3)
+    assert lines < 0.75 * LINES_MAX
+
+
+@KEPT
+@pytest.mark.parametrize("keys", [(b"\0", b""), (b"pods/0", b"pods/1")], ids=["all", "some"])
+def test_a_large_revision_that_changes_a_key_twice(recent_bytes, keys):
+    store = Store(recent_bytes=recent_bytes)
+    put(store, names(5000))
+    before = store.range(ALL).kvs
+    store.apply(Txn((), (Put(b"pods/04000", b"new"), DeleteRange(b"pods/", b"\0"))))
+    store.commit()
+    ((_, events),) = store.history(store.revision, store.revision, keys)
+    assert [event.is_delete for event in events] == [False] + [True] * 5000
+    assert [event.prev_kv for event in events] == [before[4000], *before]
+
+
+def test_a_large_revision_that_earlier_versions_wrote_into_one_entry_with_others():
+    store, revision = emptied(0)
+    shelf, wanted = store.shelf, (revision, revision + 1)
+    expected = [(at, list(events)) for at, events in store.history(*wanted)]
+    shelf.put(changes_key(revision), b"".join(shelf.get(changes_key(at)) for at in wanted))
+    shelf.delete(changes_key(revision + 1))
+    assert [(at, list(events)) for at, events in Store(shelf).history(*wanted)] == expected
+
+
+def test_no_key_of_a_huge_deletion_stays_in_the_cache():
+    store = Store()
+    put(store, [*names(2 * KEYS), b"stays"])
+    store.apply(DeleteRange(b"pods/", b"pods0"))
+    assert not any(store.present(names(2 * KEYS)))
+    assert store.range(Range(b"stays")).count == 1
