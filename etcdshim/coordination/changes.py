@@ -10,6 +10,7 @@ from etcdshim.watches.index import Span, WatcherIndex
 # A member that took the state of another is ahead by many revisions at once: nobody looks through
 # them, all who wait look at the store.
 _JUMP_REVISIONS_MAX = 1000
+_EVENTS_MAX = 2048  # of one revision; more are not looked through either
 
 
 class Changes:
@@ -19,15 +20,16 @@ class Changes:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._waits: WatcherIndex[asyncio.Future[None]] = WatcherIndex()
-        self._waiting: dict[asyncio.Future[None], None] = {}
+        self._waits: WatcherIndex[asyncio.Future[int]] = WatcherIndex()
+        self._waiting: dict[asyncio.Future[int], None] = {}
         self._seen = 0  # all up to this revision was looked through
         self._unsubscribe: Callable[[], None] | None = None
 
-    async def next(self, *spans: Span) -> None:
-        """Wait until a key of these spans is put or deleted, or may have been. What is applied
-        already does not count: look at the store first, and wait in the same turn."""
-        changed = asyncio.get_running_loop().create_future()
+    async def next(self, *spans: Span) -> int:
+        """Wait until a key of these spans is put or deleted, or may have been; the revision up to
+        which none was, or 0 if all that was seen may have been wrong. What is applied already does
+        not count: look at the store first, and wait in the same turn."""
+        changed: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         if self._unsubscribe is None:
             self._seen = self._backend.revision
             self._unsubscribe = self._backend.subscribe(self._handle_applied)
@@ -35,7 +37,7 @@ class Changes:
         for span in spans:
             self._waits.add(span, changed)
         try:
-            await changed
+            return await changed
         finally:
             del self._waiting[changed]
             for span in spans:
@@ -47,18 +49,30 @@ class Changes:
     def _handle_applied(self, _first: int, last: int) -> None:
         if last == self._seen:
             return  # a compaction
-        if self._seen < last <= self._seen + _JUMP_REVISIONS_MAX:
-            try:
-                found = self._backend.history(self._seen + 1, last)
-                keys = {event.kv.key for _, events in found for event in events}
-                self._wake({wait: None for key in keys for wait in self._waits.matching(key)})
-            except BackendFailure:  # it is gone already
-                self._wake(self._waiting)
-        else:  # the state is another one
+        keys = self._changed_keys(last)
+        if last < self._seen:
+            self._seen = 0
+        if keys is None:
             self._wake(self._waiting)
+        else:
+            self._wake({wait: None for key in keys for wait in self._waits.matching(key)})
         self._seen = self._backend.revision
 
-    def _wake(self, waits: dict[asyncio.Future[None], None]) -> None:
+    def _changed_keys(self, last: int) -> set[bytes] | None:
+        """Since the revision that was seen; None if any may be among them."""
+        if not self._seen < last <= self._seen + _JUMP_REVISIONS_MAX:
+            return None  # the state is another one
+        keys: set[bytes] = set()
+        try:
+            for _, events in self._backend.history(self._seen + 1, last):
+                if len(events) > _EVENTS_MAX:
+                    return None
+                keys.update([event.kv.key for event in events])
+        except BackendFailure:  # it is gone already
+            return None
+        return keys
+
+    def _wake(self, waits: dict[asyncio.Future[int], None]) -> None:
         for changed in waits:
             if not changed.done():
-                changed.set_result(None)
+                changed.set_result(self._seen)

@@ -1,6 +1,6 @@
 """The Election service."""
 
-from etcdshim.api import convert, values
+from etcdshim.api import convert, long_work, values
 from etcdshim.api.header import Headers
 from etcdshim.backend import Backend
 from etcdshim.coordination.errors import unknown, with_unknown_code
@@ -8,9 +8,11 @@ from etcdshim.coordination.line import Line, Place
 from etcdshim.errors import BackendFailure, translate
 from etcdshim.pb import election_pb2 as pb
 from etcdshim.rpc.call import Call, Stream
-from racos.mvcc.command import CodedValue, KeyValue, Put
+from racos.mvcc.command import CodedValue, Event, KeyValue, Put
 from racos.mvcc.digest import holds
 from racos.mvcc.errors import Compacted
+from racos.mvcc.lazy import Deferred
+from racos.mvcc.steps import Steps
 
 _NOT_LEADER = "election: not leader"
 _NO_LEADER = "election: no leader"
@@ -103,10 +105,10 @@ class ElectionService:
         while True:
             now = self._backend.revision
             try:
-                found = list(self._backend.history(seen + 1, now, (key, key + b"\0")))
+                events = await long_work.finish(self._events(key, seen + 1, now))
             except Compacted:
                 return leader
-            for event in (event for _, events in found for event in events):
+            for event in events:
                 if event.is_delete:
                     return leader
                 if event.kv.mod_revision > leader.mod_revision:
@@ -114,7 +116,19 @@ class ElectionService:
                     await stream.send(await self._announce(leader))
             seen = now
             if now == self._backend.revision:
-                await self._line.until_changed(name)
+                seen = await self._line.until_changed(name)
+            if not seen:
+                return leader
+
+    def _events(self, key: bytes, first: int, last: int) -> Steps[list[Event]]:
+        """Of one key. Much may have happened to others while the observer was slow to read."""
+        found: list[Event] = []
+        for _, given in self._backend.history(first, last, (key, key + b"\0")):
+            events = (yield from given.steps()) if type(given) is Deferred else given
+            found += events
+            if not events:
+                yield
+        return found
 
     async def _announce(self, leader: KeyValue) -> pb.LeaderResponse:
         response = pb.LeaderResponse(header=self._headers.current())

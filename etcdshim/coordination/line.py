@@ -204,9 +204,9 @@ class Line:
             found = self._backend.range(request)
         return found.kvs[0] if found.kvs else None
 
-    async def until_changed(self, name: bytes) -> None:
-        """Wait until a key of this line is put or deleted, or may have been."""
-        await self._changes.next((name + b"/", name + b"0"))
+    async def until_changed(self, name: bytes) -> int:
+        """As `Changes.next`, for the keys of this line."""
+        return await self._changes.next((name + b"/", name + b"0"))
 
 
 def _forget(done: asyncio.Future[Result] | asyncio.Future[int]) -> None:

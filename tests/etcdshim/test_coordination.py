@@ -11,9 +11,10 @@ from etcdshim.pb import election_pb2, lock_pb2
 from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import Streaming
 from etcdshim.rpc.wire import GrpcError
-from racos.mvcc.command import DeleteRange, LeaseRevoke, Put
+from racos.mvcc.command import DeleteRange, LeaseRevoke, Put, Txn
 from tests.etcdshim.fakes import PATIENCE_S, FakeStream, Server, make_server
 from tests.etcdshim.test_admission import PER_TURN, in_each_turn, slow_reads  # noqa: F401
+from tests.lines import counted_turns
 
 UNKNOWN = 2
 LEASES = (0x11, 0x22, 0x33)
@@ -200,10 +201,10 @@ async def test_a_word_without_a_lease_lasts_no_longer_than_a_minute(server):
 
 
 @asynccontextmanager
-async def observing(server: Server, name: bytes):
+async def observing(server: Server, name: bytes, stream: FakeStream | None = None):
     route = server._routes["/v3electionpb.Election/Observe"]
     assert isinstance(route, Streaming)
-    stream = FakeStream()
+    stream = stream or FakeStream()
     stream.requests.put_nowait(election_pb2.LeaderRequest(name=name))
     task = asyncio.ensure_future(route.handler(stream))
 
@@ -264,6 +265,72 @@ async def test_an_observer_hears_of_a_leader_that_comes_while_it_looks(server, m
     monkeypatch.setattr(type(server.backend), "range_in_steps", in_steps)
     async with observing(server, b"e") as next_value:
         assert await next_value() == b"1"
+
+
+MANY = 20_000
+LINES_MAX = 60_000
+
+
+async def write_elsewhere(server):
+    for first in range(0, MANY, 500):
+        for number in range(first, first + 500):
+            server.backend.propose(Put(b"other/%d" % number))
+        await asyncio.sleep(0)
+
+
+async def test_an_observer_needs_no_history_of_the_time_when_the_leader_was_silent(server):
+    one = await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
+    async with observing(server, b"e") as next_value:
+        assert await next_value() == b"1"
+        await write_elsewhere(server)
+        await server.compact(server.backend.revision)
+        for value in (b"2", b"3"):
+            server.backend.propose(Put(one.leader.key, value, 0x22))
+        assert [await next_value() for _ in range(2)] == [b"2", b"3"]
+
+
+@pytest.mark.parametrize("deletes", [False, True], ids=["puts", "and their deletion"])
+async def test_others_do_not_wait_while_a_slow_observer_catches_up(server, deletes):
+    one = await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
+    stream = FakeStream()
+    stream.reading.clear()
+    async with observing(server, b"e", stream) as next_value:
+        await settle()
+        await write_elsewhere(server)
+        if deletes:
+            server.backend.propose(DeleteRange(b"other/", b"other0"))
+        await election(server, "Proclaim", leader=one.leader, value=b"2")
+        stream.reading.set()
+        values, lines = await counted_turns(asyncio.gather(next_value(), next_value()))
+        assert values == [b"1", b"2"]
+        assert lines < (3 * LINES_MAX if deletes else LINES_MAX), "more, where all is on the shelf"
+
+
+async def test_an_observer_looks_anew_if_the_state_was_wrong(server):
+    one = await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
+    async with observing(server, b"e") as next_value:
+        assert await next_value() == b"1"
+        store = server.backend._store
+        store.apply(DeleteRange(one.leader.key))
+        store.apply(Put(b"e/33", b"2"))
+        for listener in tuple(server.backend._listeners):
+            listener(0, 0)
+        assert await next_value() == b"2"
+
+
+@pytest.mark.parametrize("first", [b"l/", b"other/"], ids=["with the lock", "elsewhere"])
+async def test_no_events_of_a_large_deletion_are_made_for_who_waits(server, first, monkeypatch):
+    await server.put(b"l/held")
+    await write_elsewhere(server)
+    waiting = asyncio.ensure_future(lock(server, b"l", 0x33))
+    await settle()
+    monkeypatch.setattr("racos.mvcc.history.event_of", lambda *_: pytest.fail("made"))
+    server.backend.propose(
+        Txn((), (DeleteRange(first + b"held"), DeleteRange(b"other/1", b"other/2")))
+    )
+    assert await settle(waiting) == [first == b"l/"]
+    waiting.cancel()
+    await settle()
 
 
 async def test_nobody_listens_once_nobody_waits(server):
