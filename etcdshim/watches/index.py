@@ -7,12 +7,14 @@ changes its own block alone.
 """
 
 from bisect import bisect_left, bisect_right, insort
+from itertools import accumulate
 from operator import itemgetter
 
 # (first key, end): end None is the first key alone, b"" is no end at all.
 type Span = tuple[bytes, bytes | None]
 
-_BLOCK_MAX = 256  # a key costs a comparison for each block, and each span of a few blocks
+_BLOCK_MAX = 256  # a key costs a comparison for each span of a few blocks, at most
+_REACHING_MAX = 16  # blocks that are remembered for one; more take longer to read than to find
 _END = itemgetter(1)
 
 
@@ -81,13 +83,16 @@ def _discard[N, W](groups: dict[N, dict[W, None]], name: N, watcher: W) -> bool:
 class _SpanBlocks[W]:
     """Spans with an end, in order. No block is empty."""
 
-    __slots__ = ("_blocks", "_bounds", "_groups", "_reaches")
+    __slots__ = ("_blocks", "_bounds", "_groups", "_reaches", "_reaching", "_tops")
 
     def __init__(self) -> None:
         self._groups: dict[tuple[bytes, bytes], dict[W, None]] = {}
         self._blocks: list[list[tuple[bytes, bytes, dict[W, None]]]] = []
         self._bounds: list[tuple[bytes, bytes]] = []  # where each block but the first begins
         self._reaches: list[bytes] = []  # the greatest end in each block
+        # By a block: it, and those before that reach into it; as far as they were asked for.
+        self._reaching: dict[int, list[int]] = {}
+        self._tops: dict[int, list[bytes]] = {}  # likewise: the greatest end up to each span
 
     def add(self, start: bytes, end: bytes, watcher: W) -> None:
         group = self._groups.get((start, end))
@@ -104,11 +109,22 @@ class _SpanBlocks[W]:
         if not self._blocks:
             return
         above = (key + b"\0",)  # the spans from here on begin too late
-        for place, reach in enumerate(self._reaches[: bisect_left(self._bounds, above) + 1]):
-            if key < reach:
+        last = bisect_left(self._bounds, above)
+        for place in self._reaching.get(last) or self._find_reaching(last):
+            if key < self._reaches[place]:
                 block = self._blocks[place]
-                begun = block[: bisect_left(block, above)]
-                found += [group for _, end, group in begun if key < end]
+                tops = self._tops.get(place)
+                if tops is None:
+                    tops = self._tops[place] = list(accumulate(map(_END, block), max))
+                near = block[bisect_right(tops, key) : bisect_left(block, above)]
+                found += [group for _, end, group in near if key < end]
+
+    def _find_reaching(self, last: int) -> list[int]:
+        start = self._bounds[last - 1][0] if last else b""
+        places = [*(at for at, reach in enumerate(self._reaches[:last]) if start < reach), last]
+        if len(places) <= _REACHING_MAX:
+            self._reaching[last] = places
+        return places
 
     def _insert(self, start: bytes, end: bytes, group: dict[W, None]) -> None:
         if not self._blocks:
@@ -116,8 +132,12 @@ class _SpanBlocks[W]:
         place = bisect_right(self._bounds, (start, end))
         block = self._blocks[place]
         insort(block, (start, end, group))  # spans differ, so no groups are compared
-        self._reaches[place] = max(self._reaches[place], end)
+        self._tops.pop(place, None)
+        if end > self._reaches[place]:
+            self._reaches[place] = end
+            self._reaching.clear()
         if len(block) > _BLOCK_MAX:
+            self._renumber()
             halves = [block[: _BLOCK_MAX // 2], block[_BLOCK_MAX // 2 :]]
             self._blocks[place : place + 1] = halves
             self._reaches[place : place + 1] = [max(map(_END, half)) for half in halves]
@@ -127,9 +147,16 @@ class _SpanBlocks[W]:
         place = bisect_right(self._bounds, (start, end))
         block = self._blocks[place]
         del block[bisect_left(block, (start, end))]
+        self._tops.pop(place, None)
         if not block:
+            self._renumber()
             del self._blocks[place], self._reaches[place]
             if self._bounds:
                 del self._bounds[max(place - 1, 0)]
         elif end == self._reaches[place]:
             self._reaches[place] = max(map(_END, block))
+
+    def _renumber(self) -> None:
+        """A block comes or goes."""
+        self._reaching.clear()
+        self._tops.clear()

@@ -145,3 +145,17 @@ def test_wide_ranges_that_have_gone_cost_nothing_any_more():
     found, lines = counted(look_up())
     assert found == [4999]
     assert lines < count / 5
+
+
+@pytest.mark.parametrize("has_wide", [False, True], ids=["apart", "one reaches over all"])
+def test_a_key_costs_no_more_among_many_ranges_than_among_few(has_wide):
+    def lines_among(count):
+        index, key = WatcherIndex(), b"%05d/" % (count - 1)
+        for number in range(count):
+            index.add((b"%05d/" % number, b"%05d0" % number), number)
+        if has_wide:
+            index.add((b"0", b"9"), "all")
+        assert len(index.matching(key)) == 1 + has_wide
+        return counted(index.matching(key) for _ in range(1))[1]
+
+    assert lines_among(200 * 128) <= (lines_among(4 * 128) if has_wide else lines_among(1))
