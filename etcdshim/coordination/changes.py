@@ -10,7 +10,9 @@ from etcdshim.watches.index import Span, WatcherIndex
 # A member that took the state of another is ahead by many revisions at once: nobody looks through
 # them, all who wait look at the store.
 _JUMP_REVISIONS_MAX = 1000
-_EVENTS_MAX = 2048  # of one revision; more are not looked through either
+# Nor through a revision with more events, if it is less work that all look.
+_EVENTS_MAX = 2048
+_EVENTS_PER_WAITER = 8
 
 
 class Changes:
@@ -63,9 +65,10 @@ class Changes:
         if not self._seen < last <= self._seen + _JUMP_REVISIONS_MAX:
             return None  # the state is another one
         keys: set[bytes] = set()
+        events_max = max(_EVENTS_MAX, _EVENTS_PER_WAITER * len(self._waiting))
         try:
             for _, events in self._backend.history(self._seen + 1, last):
-                if len(events) > _EVENTS_MAX:
+                if len(events) > events_max:
                     return None
                 keys.update([event.kv.key for event in events])
         except BackendFailure:  # it is gone already

@@ -367,6 +367,22 @@ async def test_a_crowd_joins_a_line_without_looking_through_it(server, monkeypat
         await server.call("/v3lockpb.Lock/Unlock", lock_pb2.UnlockRequest(key=key))
 
 
+async def test_a_crowd_is_not_woken_by_a_deletion_of_a_few_thousand_other_keys(server, monkeypatch):
+    calls = await crowd(server, 500)
+    for number in range(3000):
+        server.backend.propose(Put(b"other/%d" % number))
+    looked, read = [], type(server.backend).range
+    monkeypatch.setattr(
+        type(server.backend), "range", lambda *asked: looked.append(asked) or read(*asked)
+    )
+    await server.backend.propose(DeleteRange(b"other/", b"other0"))
+    await settle()
+    assert not looked
+    for call in calls:
+        call.cancel()
+    await settle()
+
+
 async def test_who_came_between_by_another_way_is_waited_for_as_well(server):
     first, second = await crowd(server, 2)
     await server.put(b"l/between")
