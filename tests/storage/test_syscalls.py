@@ -71,7 +71,7 @@ def test_other_threads_run_meanwhile_and_a_signal_does_not_end_the_call(calls):
     def interrupt():
         for _ in range(3):  # the first may come before the call
             signal.pthread_kill(waiting, signal.SIGUSR1)
-            handled.acquire(timeout=10)
+            handled.acquire(timeout=0.3)  # one right before the call is handled with the next
         os.write(writer, b"late")
 
     usual = signal.signal(signal.SIGUSR1, lambda *_: handled.release())
