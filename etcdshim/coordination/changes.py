@@ -6,6 +6,8 @@ from collections.abc import Callable
 from etcdshim.backend import Backend
 from etcdshim.errors import BackendFailure
 from etcdshim.watches.index import Span, WatcherIndex
+from racos.mvcc.bounds import EVERY_KEY
+from racos.mvcc.lazy import Deferred
 
 # A member that took the state of another is ahead by many revisions at once: nobody looks through
 # them, all who wait look at the store.
@@ -66,9 +68,11 @@ class Changes:
             return None  # the state is another one
         keys: set[bytes] = set()
         events_max = max(_EVENTS_MAX, _EVENTS_PER_WAITER * len(self._waiting))
+        # For a crowd it matters how many events a long revision has, and only all are counted.
+        bounds = self._waits.bounds(last - self._seen) if events_max == _EVENTS_MAX else EVERY_KEY
         try:
-            for _, events in self._backend.history(self._seen + 1, last):
-                if len(events) > events_max:
+            for _, events in self._backend.history(self._seen + 1, last, bounds):
+                if type(events) is Deferred or len(events) > events_max:
                     return None
                 keys.update([event.kv.key for event in events])
         except BackendFailure:  # it is gone already

@@ -11,6 +11,9 @@ A revision counts as dispatched as soon as it is begun. Where there are many eve
 watchers, others go on in between: whoever becomes synced meanwhile has read it from the history.
 The step from behind to synced never awaits, so no event can fall between the two.
 
+No events are made of keys that nobody watches, as long as all is dispatched at once. What has to
+wait is there whole: watchers of other keys may come meanwhile.
+
 Each revision has an answer of its own, unless that would be many hundred answers at once. Then
 revisions are joined, as for a watcher that is behind: the work is the sum of events and watchers,
 not their product.
@@ -30,9 +33,11 @@ from etcdshim.rpc.asgi import GrpcError
 from etcdshim.rpc.internal_errors import report
 from etcdshim.watches.events import Answer, SharedEvent, header_field, watch_id_field
 from etcdshim.watches.index import Span, WatcherIndex
+from racos.mvcc.bounds import EVERY_KEY
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
 from racos.mvcc.history import FEW_EVENTS
+from racos.mvcc.lazy import Deferred
 from racos.mvcc.steps import Steps
 
 _JUMP_REVISIONS_MAX = 10_000
@@ -45,6 +50,9 @@ _JOINED_EVENTS_MAX = 256  # the streams share an answer of so many (`Answer.enco
 _JOINED_BYTES = 256 << 10
 # With more events still to be dispatched there is no pause: then writes are held up.
 _BACKLOG_MAX = 20_000
+# Once so many more revisions were watched than not, as in Kubernetes, it does not pay to choose
+# among them: so many are taken whole then.
+_SURPLUS_MAX, _WHOLE_REVISIONS = 64, 4096
 _FEW_WATCHERS = 16  # of a stream that has ended: so many leave the index at once
 _DISCARDED_PER_STEP = 512
 _NEVER = 1 << 63  # no revision comes so far
@@ -150,8 +158,10 @@ class Hub:
         "_sessions",
         "_steps",
         "_stopped",
+        "_surplus",
         "_target",
         "_unsubscribe",
+        "_whole_until",
         "_work",
         "dispatched",
     )
@@ -170,6 +180,7 @@ class Hub:
         self._backlog = 0  # their events, as far as these are in memory
         self._steps: Iterator[None] | None = None  # of dispatching, while that takes long
         self._work = self._pause_at = 0  # done so far; with so much this step is over
+        self._surplus = self._whole_until = 0  # see `_SURPLUS_MAX`
         self._unsubscribe: Callable[[], None] | None = None  # while there are streams
 
     def join(self, session: Session) -> None:
@@ -259,21 +270,47 @@ class Hub:
             # The member took the state of another: each stream reads on at its own pace.
             self._lose_synced(last)
         elif last > self._target:
-            try:
-                # At once, even if they have to wait: the next command may be a compaction.
-                found = list(self._backend.history(self._target + 1, last))
-                self._backlog += sum([min(len(events), FEW_EVENTS) for _, events in found])
-            except Compacted:
-                # Compacted before we were told: those who needed it will learn so by themselves.
-                self._lose_synced(last)
-                return
-            except Exception as failure:  # a supervisor: the node, which calls this, goes on
-                self._fail(failure)
-                found = []
-            self._pending += found
-            self._target = last
-            if self._steps is None:
-                self._go_on(self._dispatch_all())
+            self._take_in(last)
+
+    def _take_in(self, last: int) -> None:
+        """New revisions. They are read at once, even if they have to wait: the next command may be
+        a compaction."""
+        is_idle = self._steps is None
+        chooses = is_idle and last > self._whole_until
+        keys = self._index.bounds(last - self._target) if chooses else EVERY_KEY
+        try:
+            found = list(self._backend.history(self._target + 1, last, keys)) if keys else []
+        except Compacted:
+            # Compacted before we were told: those who needed it will learn so by themselves.
+            self._lose_synced(last)
+            return
+        except Exception as failure:  # a supervisor: the node, which calls this, goes on
+            self._fail(failure)
+            found = []
+        if keys != EVERY_KEY:
+            self._surplus = max(self._surplus + 2 * len(found) - (last - self._target), 0)
+            if self._surplus > _SURPLUS_MAX:
+                self._surplus, self._whole_until = 0, last + _WHOLE_REVISIONS
+        self._target = last
+        if is_idle and not found:
+            self.dispatched = last
+            return
+        self._pending += found
+        self._backlog += _at_hand(found)
+        if is_idle:
+            self._go_on(self._dispatch_all())
+            if self._steps is not None and keys != EVERY_KEY:
+                self._make_pending_whole()
+
+    def _make_pending_whole(self) -> None:
+        try:
+            found = list(self._backend.history(self.dispatched + 1, self._target))
+        except Exception as failure:  # as above
+            self._fail(failure)
+            found = []
+        self._pending.clear()
+        self._pending += found
+        self._backlog = _at_hand(found)
 
     def _fail(self, failure: Exception) -> None:
         is_known = isinstance(failure, BackendFailure)
@@ -286,7 +323,7 @@ class Hub:
         """Begin anew behind this revision."""
         self._steps = None
         self._pending.clear()
-        self._backlog = 0
+        self._backlog = self._whole_until = 0
         self.dispatched = self._target = revision
 
     def _lose_synced(self, last: int) -> None:
@@ -324,7 +361,8 @@ class Hub:
         while pending:
             first, events = pending[0]
             before = self._work
-            if len(events) == 1 and not joins and self._dispatch_one(first, events[0]):
+            is_one = type(events) is not Deferred and len(events) == 1
+            if is_one and not joins and self._dispatch_one(first, events[0]):
                 pending.popleft()
                 self._backlog -= 1
                 self.dispatched = first
@@ -370,8 +408,10 @@ class Hub:
         gathered: _Gathered = {}
         count = size = 0
         while True:
+            self._backlog -= _at_hand([self._pending[0]])
             self.dispatched, events = self._pending.popleft()
-            self._backlog -= min(len(events), FEW_EVENTS)
+            if type(events) is Deferred:
+                events = yield from events.steps()
             for start in range(0, len(events), _EVENTS_PER_STEP):
                 if start:
                     yield
@@ -384,7 +424,7 @@ class Hub:
             count += len(events)
             if not (joins and self._pending) or size >= _JOINED_BYTES:
                 return gathered
-            if count + len(self._pending[0][1]) > _JOINED_EVENTS_MAX:
+            if count + _at_hand([self._pending[0]]) > _JOINED_EVENTS_MAX:
                 return gathered
 
     def _hand_out(self, first: int, gathered: _Gathered) -> Iterator[None]:
@@ -440,3 +480,13 @@ class Hub:
         self._index.discard(watcher.span, watcher)
         watcher.position = revision
         watcher.session.fall_behind(watcher)
+
+
+def _at_hand(revisions: Sequence[tuple[int, Sequence[Event]]]) -> int:
+    """Their events, as far as these are in memory."""
+    return sum(
+        [
+            FEW_EVENTS if type(events) is Deferred else min(len(events), FEW_EVENTS)
+            for _, events in revisions
+        ]
+    )

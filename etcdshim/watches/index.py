@@ -10,27 +10,33 @@ from bisect import bisect_left, bisect_right, insort
 from itertools import accumulate
 from operator import itemgetter
 
+from racos.mvcc.bounds import EVERY_KEY, Bounds, bounds_of
+
 # (first key, end): end None is the first key alone, b"" is no end at all.
 type Span = tuple[bytes, bytes | None]
 
 _BLOCK_MAX = 256  # a key costs a comparison for each span of a few blocks, at most
 _REACHING_MAX = 16  # blocks that are remembered for one; more take longer to read than to find
+_BOUNDED_MAX = 4096  # spans; to join so many takes a few milliseconds
 _END = itemgetter(1)
 
 
 class WatcherIndex[W]:
     """Watchers by the span of keys they watch. A watcher is hashable and added once."""
 
-    __slots__ = ("_keys", "_open", "_open_starts", "_spans")
+    __slots__ = ("_bounds", "_keys", "_open", "_open_starts", "_passed", "_spans")
 
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[W, None]] = {}
         self._open: dict[bytes, dict[W, None]] = {}
         self._open_starts: list[bytes] = []
         self._spans: _SpanBlocks[W] = _SpanBlocks()
+        self._bounds: Bounds | None = None  # of all spans; None since a watcher came or went
+        self._passed = 0  # revisions, since then
 
     def add(self, span: Span, watcher: W) -> None:
         start, end = span
+        self._bounds, self._passed = None, 0
         if end is None:
             self._keys.setdefault(start, {})[watcher] = None
         elif end:
@@ -44,12 +50,26 @@ class WatcherIndex[W]:
     def discard(self, span: Span, watcher: W) -> None:
         """Remove a watcher; one that is not there is left alone."""
         start, end = span
+        self._bounds, self._passed = None, 0
         if end is None:
             _discard(self._keys, start, watcher)
         elif end:
             self._spans.discard(start, end, watcher)
         elif _discard(self._open, start, watcher):
             del self._open_starts[bisect_right(self._open_starts, start) - 1]
+
+    def bounds(self, revisions: int) -> Bounds:
+        """For so many new revisions: keys outside of these concern nobody. They are worked out only
+        when the watchers have stayed the same for long enough that it pays."""
+        if self._bounds is None:
+            self._passed += revisions
+            count = len(self._keys) + len(self._open) + len(self._spans.groups)
+            if count > min(self._passed, _BOUNDED_MAX):
+                return EVERY_KEY
+            single = [(key, key + b"\0") for key in self._keys]
+            open_ = [(start, b"") for start in self._open]
+            self._bounds = bounds_of([*single, *open_, *self._spans.groups])
+        return self._bounds
 
     def matching(self, key: bytes) -> list[W]:
         """Watchers whose span holds `key` now; the index may change while they are gone through."""
@@ -83,10 +103,10 @@ def _discard[N, W](groups: dict[N, dict[W, None]], name: N, watcher: W) -> bool:
 class _SpanBlocks[W]:
     """Spans with an end, in order. No block is empty."""
 
-    __slots__ = ("_blocks", "_bounds", "_groups", "_reaches", "_reaching", "_tops")
+    __slots__ = ("_blocks", "_bounds", "_reaches", "_reaching", "_tops", "groups")
 
     def __init__(self) -> None:
-        self._groups: dict[tuple[bytes, bytes], dict[W, None]] = {}
+        self.groups: dict[tuple[bytes, bytes], dict[W, None]] = {}
         self._blocks: list[list[tuple[bytes, bytes, dict[W, None]]]] = []
         self._bounds: list[tuple[bytes, bytes]] = []  # where each block but the first begins
         self._reaches: list[bytes] = []  # the greatest end in each block
@@ -95,14 +115,14 @@ class _SpanBlocks[W]:
         self._tops: dict[int, list[bytes]] = {}  # likewise: the greatest end up to each span
 
     def add(self, start: bytes, end: bytes, watcher: W) -> None:
-        group = self._groups.get((start, end))
+        group = self.groups.get((start, end))
         if group is None:
-            group = self._groups[start, end] = {}
+            group = self.groups[start, end] = {}
             self._insert(start, end, group)
         group[watcher] = None
 
     def discard(self, start: bytes, end: bytes, watcher: W) -> None:
-        if _discard(self._groups, (start, end), watcher):
+        if _discard(self.groups, (start, end), watcher):
             self._remove(start, end)
 
     def collect(self, key: bytes, found: list[dict[W, None]]) -> None:

@@ -12,7 +12,7 @@ from functools import cache, partial
 from itertools import chain, islice
 from operator import itemgetter
 
-from racos.mvcc.bounds import EVERY_KEY, Bounds, searched
+from racos.mvcc.bounds import EVERY_KEY, Bounds, is_within, searched
 from racos.mvcc.changes import (
     Change,
     Written,
@@ -211,7 +211,7 @@ class History:
             return self._stored_events(revision, keys, compacted or (lambda: compact_revision))
         entry = self._recent[revision - self._first_recent]
         if not isinstance(entry, list):
-            if keys == EVERY_KEY and not is_bare:
+            if (keys == EVERY_KEY or is_within(entry[0], keys)) and not is_bare:
                 return (event_of(entry, revision),)
             entry = [entry]
         if keys == EVERY_KEY:
