@@ -133,6 +133,27 @@ def test_less_is_asked_of_several_and_of_those_who_are_awaited_already():
     assert lane.holds()
 
 
+@pytest.mark.parametrize("usual", [1, 4, 40])
+def test_nobody_waits_for_a_stranger_to_come_back(usual):
+    lane = Lane(clients=(usual,))
+    lane.rounds(100, clients=(usual, usual, usual, usual + 1))
+    assert lane.holds()
+    assert lane.wait(usual) == 0
+    assert usual == 1 or lane.wait(usual - 1) == WAIT
+
+
+def test_many_are_known_for_regulars_though_strangers_come_from_the_start():
+    assert Lane(clients=(40, 40, 40, 40, 42)).holds()
+    assert not Lane(clients=(4, 4, 4, 4, 6)).holds()
+
+
+@pytest.mark.parametrize(("clients", "rounds"), [(5, 12), (7, 1)], ids=["one more", "many more"])
+def test_who_stays_is_waited_for(clients, rounds):
+    lane = Lane()
+    lane.rounds(rounds, clients=(clients,))
+    assert (lane.wait(clients - 1), lane.wait(clients)) == (WAIT, 0)
+
+
 def test_one_long_delay_is_forgiven_and_so_are_many_short_ones():
     lane = Lane(late=0.1 * ROUND)
     lane.rounds(1, late=1.0)

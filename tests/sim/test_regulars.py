@@ -1,5 +1,6 @@
 """Clients that write again when they are answered: what waiting for them gains, and costs."""
 
+from functools import partial
 from itertools import cycle
 from math import inf
 
@@ -78,6 +79,19 @@ def two_wandering(pools):
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_equal_pools_put_more(monkeypatch, nodes):
     assert gain(monkeypatch, equals, nodes) > 1.07
+
+
+def test_a_few_other_writes_cost_them_little():
+    def puts(others):
+        pools = Pools()
+        waits = equals(pools)
+        for number in range(others):
+            put = partial(pools.put, number % 3, b"other", 10)
+            pools.events.after(0.1 + 0.4 * number / others, put)
+        pools.run(0.5)
+        return len(waits)
+
+    assert puts(40) > 0.96 * puts(0)
 
 
 @pytest.mark.parametrize("arrange", [beside_a_slow_one, wandering, two_wandering])

@@ -275,7 +275,7 @@ class Pacing:
         self._regulars_seconds = wait + patience.timer_seconds
         only_write = _MOSTLY * self._reads < self._commands
         rest = self._rest / self._seconds if may_wait and only_write and self._seconds else inf
-        self._regulars.counted(self._own_round, self._expected, rest)
+        self._expected = self._regulars.counted(self._own_round, self._expected, rest)
 
     def answered(self, now: float) -> None:
         """Batches of any lanes were decided: clients are answered, here or elsewhere."""
