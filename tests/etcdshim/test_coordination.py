@@ -12,6 +12,7 @@ from etcdshim.pb import rpc_pb2 as pb
 from etcdshim.rpc.call import Streaming
 from etcdshim.rpc.wire import GrpcError
 from racos.mvcc.command import DeleteRange, LeaseRevoke, Put, Txn
+from racos.mvcc.store import Store
 from tests.etcdshim.fakes import PATIENCE_S, FakeStream, Server, make_server
 from tests.etcdshim.test_admission import PER_TURN, in_each_turn, slow_reads  # noqa: F401
 from tests.lines import counted_turns
@@ -307,12 +308,11 @@ async def test_others_do_not_wait_while_a_slow_observer_catches_up(server, delet
 
 
 async def test_an_observer_looks_anew_if_the_state_was_wrong(server):
-    one = await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
+    await election(server, "Campaign", name=b"e", lease=0x22, value=b"1")
     async with observing(server, b"e") as next_value:
         assert await next_value() == b"1"
-        store = server.backend._store
-        store.apply(DeleteRange(one.leader.key))
-        store.apply(Put(b"e/33", b"2"))
+        server.backend._store = Store()
+        server.backend._store.apply(Put(b"e/33", b"2"))
         for listener in tuple(server.backend._listeners):
             listener(0, 0)
         assert await next_value() == b"2"

@@ -41,6 +41,7 @@ async def test_a_watcher_costs_few_lines_for_each_put_elsewhere(span):
         write(server, [*OTHERS, Put(b"w/1"), Txn((), (OTHERS[0], DeleteRange(b"w/1"))), *OTHERS])
         found = [summary(answer) for answer in await client.settle()]
         assert found == [[("put", b"w/1", 202)], [("delete", b"w/1", 203)]]
+        write(server, OTHERS)
         client.ask_progress()
         assert (await client.next()).header.revision == server.backend.revision
 
@@ -101,12 +102,15 @@ async def test_watchers_that_come_and_go_do_not_have_all_others_gone_through():
             assert lines_to_tell(server, OTHERS[:60:6]) < 1000
 
 
-async def test_who_comes_while_revisions_wait_gets_those_that_nobody_had_watched():
+@pytest.mark.parametrize("batches", [1, 2])
+async def test_who_comes_while_revisions_wait_gets_those_that_nobody_had_watched(batches):
     server = make_server()
     async with server.watch() as crowd, server.watch() as late:
         await create(crowd, [{"key": b"k"}] * 9000)
         await late.create(key=b"a")
-        write(server, [Put(b"k"), Txn((), (Put(b"a"), Put(b"w/1"))), Put(b"w/1")])
+        commands = [Put(b"k"), Txn((), (Put(b"a"), Put(b"w/1"))), Put(b"w/1")]
+        for some in [commands] if batches == 1 else [commands[:1], commands[1:]]:
+            write(server, some)
         await create(late, [{"key": b"w/1", "start_revision": 3}])
         assert crowd.stream.answers.qsize() < 9000
         await receive(crowd, 9000)

@@ -17,7 +17,9 @@ from racos.mvcc.command import (
     CompareResult,
     CompareTarget,
     DeleteRange,
+    KeyValue,
     LeaseGrant,
+    Load,
     Put,
     Puts,
     Range,
@@ -479,6 +481,16 @@ def test_a_large_revision_that_earlier_versions_wrote_into_one_entry_with_others
     shelf.put(changes_key(revision), b"".join(shelf.get(changes_key(at)) for at in wanted))
     shelf.delete(changes_key(revision + 1))
     assert [(at, list(events)) for at, events in Store(shelf).history(*wanted)] == expected
+
+
+def test_a_large_revision_that_was_restored_need_not_be_read_for_the_next():
+    large = [KeyValue(key, 3, 3, 1, b"", 0) for key in names(5000)]
+    versions = (KeyValue(b"a", 2, 2, 1, b"", 0), *large, KeyValue(b"z", 4, 4, 1, b"", 0))
+    store = Store(recent_bytes=0)
+    store.apply(Load(versions=versions, compact_revision=-1, revision=4))
+    store.commit()
+    assert counted(next(store.history(4, 4)) for _ in range(1))[1] < 1000
+    assert [[event.kv for event in events] for _, events in store.history(3, 3)] == [large]
 
 
 def test_no_key_of_a_huge_deletion_stays_in_the_cache():

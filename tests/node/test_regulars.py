@@ -154,6 +154,13 @@ def test_who_stays_is_waited_for(clients, rounds):
     assert (lane.wait(clients - 1), lane.wait(clients)) == (WAIT, 0)
 
 
+def test_of_clients_that_do_not_come_back_soon_none_is_a_stranger():
+    regulars = Regulars()
+    for round_ in range(60):
+        regulars.counted(round_, 40, inf)
+    assert regulars.counted(60, 41, inf) == 41
+
+
 def test_one_long_delay_is_forgiven_and_so_are_many_short_ones():
     lane = Lane(late=0.1 * ROUND)
     lane.rounds(1, late=1.0)
