@@ -11,7 +11,7 @@ from etcdshim.rpc.call import Call, Stream
 from racos.mvcc.command import CodedValue, Event, KeyValue, Put
 from racos.mvcc.digest import holds
 from racos.mvcc.errors import Compacted
-from racos.mvcc.lazy import Deferred
+from racos.mvcc.lazy import worked_out
 from racos.mvcc.steps import Steps
 
 _NOT_LEADER = "election: not leader"
@@ -124,7 +124,7 @@ class ElectionService:
         """Of one key. Much may have happened to others while the observer was slow to read."""
         found: list[Event] = []
         for _, given in self._backend.history(first, last, (key, key + b"\0")):
-            events = (yield from given.steps()) if type(given) is Deferred else given
+            events = yield from worked_out(given)
             found += events
             if not events:
                 yield

@@ -13,7 +13,7 @@ from etcdshim.watches.hub import Watcher
 from etcdshim.watches.index import WatcherIndex
 from racos.mvcc.bounds import Bounds, bounds_of
 from racos.mvcc.command import Event
-from racos.mvcc.lazy import Deferred
+from racos.mvcc.lazy import worked_out
 from racos.mvcc.steps import Steps, finish
 
 _EVENTS_PER_STEP = 128  # a few milliseconds, if they are not in memory
@@ -154,7 +154,7 @@ def read_in_steps(
     seen = 0
     while first <= (last := min(end, newest())):
         for revision, given in backend.history(first, last, found.keys, prev_kv):
-            events = (yield from given.steps()) if type(given) is Deferred else given
+            events = yield from worked_out(given)
             if not events:
                 yield
             for event in events:

@@ -37,7 +37,7 @@ from racos.mvcc.bounds import EVERY_KEY
 from racos.mvcc.command import Event
 from racos.mvcc.errors import Compacted
 from racos.mvcc.history import FEW_EVENTS
-from racos.mvcc.lazy import Deferred
+from racos.mvcc.lazy import Deferred, worked_out
 from racos.mvcc.steps import Steps
 
 _JUMP_REVISIONS_MAX = 10_000
@@ -409,9 +409,8 @@ class Hub:
         count = size = 0
         while True:
             self._backlog -= _at_hand([self._pending[0]])
-            self.dispatched, events = self._pending.popleft()
-            if type(events) is Deferred:
-                events = yield from events.steps()
+            self.dispatched, given = self._pending.popleft()
+            events = yield from worked_out(given)
             for start in range(0, len(events), _EVENTS_PER_STEP):
                 if start:
                     yield

@@ -7,7 +7,7 @@ from typing import Final, overload
 
 from racos.mvcc.steps import Steps, finish
 
-__all__ = ["Deferred", "Lazy"]
+__all__ = ["Deferred", "Lazy", "worked_out"]
 
 _MADE_AT_ONCE: Final = 64
 
@@ -50,8 +50,8 @@ class Lazy[T](Sequence[T]):
 
 
 class Deferred[T](Sequence[T]):
-    """The items that `steps` end with. Who can pause goes through these; for anybody else the
-    first look does all of them."""
+    """The items that `steps` end with. Who can pause has them `worked_out`; for anybody else the
+    first look does all steps."""
 
     __slots__ = ("_items", "steps")
 
@@ -84,3 +84,8 @@ class Deferred[T](Sequence[T]):
 
     def __hash__(self) -> int:
         return hash(tuple(self))
+
+
+def worked_out[T](items: Sequence[T]) -> Steps[Sequence[T]]:
+    """These items, behind the steps that they take if they are `Deferred`."""
+    return (yield from items.steps()) if type(items) is Deferred else items
