@@ -1,5 +1,7 @@
 """Writes to keys that nobody watches cost next to nothing, and nobody misses an event for that."""
 
+import asyncio
+
 import pytest
 
 from racos.mvcc.bounds import EVERY_KEY
@@ -116,6 +118,18 @@ async def test_who_comes_while_revisions_wait_gets_those_that_nobody_had_watched
         await receive(crowd, 9000)
         events = [each for answer in await late.settle() for each in summary(answer)]
     assert sorted(events) == [("put", b"a", 3), ("put", b"w/1", 3), ("put", b"w/1", 4)]
+
+
+async def test_revisions_that_nobody_had_watched_count_among_those_that_wait(monkeypatch):
+    """With too many of them there is no further pause."""
+    monkeypatch.setattr("etcdshim.watches.hub._BACKLOG_MAX", len(OTHERS) - 1)
+    server = make_server()
+    async with server.watch() as crowd:
+        await create(crowd, [{"key": b"k"}] * 9000)
+        write(server, [Put(b"k"), *OTHERS])
+        assert crowd.stream.answers.qsize() < 9000
+        await asyncio.sleep(0)
+        assert crowd.stream.answers.qsize() == 9000
 
 
 async def test_of_a_large_deletion_only_the_events_that_are_watched_are_made():
