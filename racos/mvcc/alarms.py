@@ -31,7 +31,7 @@ _CHANGES = (Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke, LeaseExpire
 class AlarmTable:
     """The alarms of one replica; changed only by decided commands, through the store."""
 
-    __slots__ = ("_corrupt", "_shelf", "_sums", "no_space", "raised")
+    __slots__ = ("_shelf", "_sums", "corrupt", "no_space", "raised")
 
     def __init__(self, shelf: Shelf, sums: Sums) -> None:
         self._shelf = shelf
@@ -60,7 +60,7 @@ class AlarmTable:
 
     def check(self, command: Command) -> None:
         """Raise ClusterCorrupt or SpaceExceeded if the alarms forbid this command."""
-        if self._corrupt and isinstance(command, _CHANGES):
+        if self.corrupt and isinstance(command, _CHANGES):
             raise ClusterCorrupt("an alarm says that members differ")
         if self.no_space and may_grow(command):
             raise SpaceExceeded("an alarm says that a member is out of space")
@@ -68,7 +68,7 @@ class AlarmTable:
     def _note_kinds(self) -> None:
         kinds = {alarm.kind for alarm in self.raised}
         self.no_space = AlarmKind.NOSPACE in kinds
-        self._corrupt = AlarmKind.CORRUPT in kinds
+        self.corrupt = AlarmKind.CORRUPT in kinds
 
 
 def may_grow(command: Command | Operation) -> bool:

@@ -902,8 +902,7 @@ class Node:
         return tuple(alarm for alarm in self.alarms() if alarm == own or alarm in raised.raised)
 
     def _is_undecided(self) -> bool | None:
-        proof = self.driver.proof
-        return proof.comparison.undecided if proof.proven and self.driver.votes else None
+        return self.driver.proof.wants_alarm() if self.driver.votes else None
 
     def _propose_unwaited(self, command: Command) -> None:
         """Propose what nobody waits for; if it fails, whoever wanted it will want it again."""

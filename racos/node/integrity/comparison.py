@@ -7,6 +7,9 @@ another one, asks until a majority, itself included, agrees: only then is its st
 
 Where two differ, all are asked about one position. Who is outside a majority that agrees is wrong
 and must take the state of one inside it; where no majority agrees, nobody can say who is right.
+Then an alarm stops writes, and the question is put again and again, about the newest state. A
+member switches that alarm only on answers that are newer than its last switch: else one that knows
+less, or knows it later, would undo what another has done.
 Members of an earlier version have no notes. They count as agreeing, as long as nobody objects.
 
 A member without a vote is told nothing unless it asks, so it always asks. It proves nothing by
@@ -64,7 +67,9 @@ class Comparison:
         "_differ",
         "_differed",
         "_inquiry",
+        "_is_alarmed",
         "_is_news",
+        "_is_outdated",
         "_me",
         "_notes",
         "_open",
@@ -72,7 +77,6 @@ class Comparison:
         "_report",
         "_revision",
         "_send",
-        "_undecided_at",
         "_upto",
         "_votes",
         "mute",
@@ -112,7 +116,8 @@ class Comparison:
         self.right = 0  # lanes that agree with each other and not with this one: it is wrong
         self.wrong = 0  # lanes outside a majority that agrees
         self.undecided = False  # members differ, and no majority agrees
-        self._undecided_at = 0  # below this position; to agree on an earlier state says nothing
+        self._is_alarmed = False
+        self._is_outdated = False  # the alarm has since been switched against what is known here
 
     def statistics(self) -> ComparisonStatistics:
         return ComparisonStatistics(self._compared, self._differed, self._revision)
@@ -137,6 +142,14 @@ class Comparison:
         if self.right:
             return -1
         return ~self._differ if self._differ and (self.undecided or self._inquiry) else 0
+
+    def wants_alarm(self, is_raised: bool) -> bool | None:
+        """Whether writes have to stop; None until the others have been asked again."""
+        if is_raised != self._is_alarmed:
+            self._is_alarmed, self._is_outdated = is_raised, is_raised != self.undecided
+            if self._is_outdated:
+                self._inquiry = None
+        return None if self._is_outdated else self.undecided
 
     # -- what comes --------------------------------------------------------------------------------
 
@@ -190,6 +203,8 @@ class Comparison:
             self._conclude(self._inquiry, now, connected)
         if not self.proven and not self.right:
             self._maybe_prove(now, connected)
+        if self._inquiry is None and self._keeps_asking and not self.right:
+            self._inquire(now)
         is_open = not self.proven or self._inquiry is not None
         every = ASK_SECONDS if is_open else self._comparing.every
         if every and now - self._asked_at >= every:
@@ -198,6 +213,16 @@ class Comparison:
                 self._tell(peer, asks=is_open or not self._votes)
 
     # -- inside ------------------------------------------------------------------------------------
+
+    @property
+    def _keeps_asking(self) -> bool:
+        return self.undecided or self._is_outdated
+
+    def _inquire(self, now: float) -> None:
+        """About the newest state: who has come back may have no note of an earlier one."""
+        position = self._upto()
+        if (mark := self._at(position)) is not None:
+            self._inquiry = _Inquiry(position, self._me, StateSum.of(mark), now)
 
     def _at(self, position: int) -> Mark | None:
         """The state as it was when everything below, and nothing else, was applied."""
@@ -226,14 +251,12 @@ class Comparison:
             self._agree |= 1 << peer
             self._differ &= ~(1 << peer)
             self.wrong &= ~(1 << peer)
-            # There may be a majority now, though the one that differed is gone.
-            is_open = self.undecided and sample.position >= self._undecided_at
-        else:
-            self._differed += 1
-            self._agree &= ~(1 << peer)
-            self._differ |= 1 << peer
-            is_open = not self.wrong >> peer & 1
-        if is_open and self._inquiry is None and not self.right:
+            return
+        self._differed += 1
+        self._agree &= ~(1 << peer)
+        self._differ |= 1 << peer
+        is_news = not (self.wrong >> peer & 1 or self.right or self._keeps_asking)
+        if is_news and self._inquiry is None:
             self._inquiry = _Inquiry(sample.position, self._me, own, now)
             self._inquiry.said[peer] = said
             self._asked_at = -1.0  # the others at once
@@ -270,12 +293,15 @@ class Comparison:
         self._inquiry = None
         if len(majorities) > 1:
             return  # some cannot tell old versions apart just now: the next word begins anew
+        if not majorities and not self.undecided and len(set(camps.values())) == 1:
+            return  # nobody differs, but too few have answered
+        self._is_outdated = False
         told = ", ".join([f"lane {lane}: {its}" for lane, its in sorted(said.items())])
         text = f"states differ below position {inquiry.position}: {told}"
         if not majorities:
             if not self.undecided:
                 self._report(f"state.differs {text}; no majority agrees")
-            self.undecided, self._undecided_at = True, inquiry.position
+            self.undecided = True
             return
         self.undecided = False
         majority = majorities.pop()

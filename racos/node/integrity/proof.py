@@ -77,12 +77,19 @@ class Proof:
         has_waited = now - self._begun_at >= ALONE_SECONDS
         return self._was_proven and has_waited and not self.comparison.is_disputed
 
+    def wants_alarm(self) -> bool | None:
+        """Whether members differ and no majority agrees; None as long as this one cannot say."""
+        if not self.proven:
+            return None
+        return self.comparison.wants_alarm(self._applier.store.alarms.corrupt)
+
     def tick(self, now: float, connected: int) -> None:
         """ShelfError if the state is wrong and there are no others to take one from."""
         comparison = self.comparison
         self._applier.note_again()
         if not comparison.right:
             self._reread(now)
+        self.wants_alarm()  # a switch of it is looked into at once, not when somebody asks
         comparison.tick(now, connected)
         if (comparison.proven and not self._is_suspect) != self.proven:
             self.proven = not self.proven
