@@ -4,13 +4,17 @@ All is of one `moment`, a revision. Writes may go on between the steps if the st
 that this revision sees.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import filterfalse
 from typing import Final
 
 from racos.mvcc.command import (
     CodedValue,
     Compare,
+    DeleteRange,
     KeyValue,
+    Put,
     Range,
     RangeResult,
     Result,
@@ -18,16 +22,21 @@ from racos.mvcc.command import (
     TxnResult,
 )
 from racos.mvcc.compares import holds_of
+from racos.mvcc.encoding import encode_record
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
+from racos.mvcc.listing import Listing
 from racos.mvcc.longrange import evaluate_in_steps, fetch_in_steps, is_long, load_in_steps
-from racos.mvcc.ranges import evaluate
+from racos.mvcc.ranges import KEYS_PER_STEP, evaluate, fetch_window
+from racos.mvcc.selection import arrange_in_steps
 from racos.mvcc.steps import Steps
-from racos.mvcc.txn import Leaf, Path
+from racos.mvcc.txn import Leaf, Path, span_of
+from racos.mvcc.writes import version_of
 
 __all__ = ["Reading"]
 
 _FEW_KEYS: Final = 32  # are not worth a pause, even if all operations of a transaction have so many
+_FEW_KEYS_WRITTEN: Final = 32  # each moves the names of a long range
 
 
 class Reading:
@@ -76,6 +85,44 @@ class Reading:
         if request.range_end and result.count > _FEW_KEYS:
             yield
         return result
+
+    def range_behind(
+        self, request: Range, writes: Sequence[Put | DeleteRange]
+    ) -> Steps[RangeResult | None]:
+        """As it will be when these are done, in the next revision; nothing else may be written
+        meanwhile. None if it is short, and better read then."""
+        index, revision = self._index, self._moment + 1
+        yield from load_in_steps(index, request.range_end)
+        if not is_long(index, request, 0, self._history):
+            return None
+        first, end = span_of(request)
+        names = list(index.order.names(*index.order.span(request.key, request.range_end)))
+        own: dict[bytes, KeyValue] = {}
+        for number, write in enumerate(writes):
+            if not number % _FEW_KEYS_WRITTEN:
+                yield
+            key, beyond = span_of(write)
+            start = bisect_left(names, key)
+            stop = bisect_left(names, beyond) if beyond else len(names)
+            if isinstance(write, DeleteRange):
+                del names[start:stop]
+            elif first <= key and (not end or key < end):
+                previous = (own.get(key) or index.get(key)) if start < stop else None
+                own[key] = version_of(write, revision, previous)
+                names[start:stop] = (key,)
+        wanted = names[slice(*fetch_window(request, 0, len(names)))]
+        parts = (
+            self._overlaid(wanted[at : at + KEYS_PER_STEP], own)
+            for at in range(0, len(wanted), KEYS_PER_STEP)
+        )
+        return (yield from arrange_in_steps(request, revision, len(names), parts))
+
+    def _overlaid(self, names: list[bytes], own: Mapping[bytes, KeyValue]) -> Listing:
+        # Apart: between them may be many keys that the transaction deletes.
+        others = list(filterfalse(own.__contains__, names))
+        stored = iter(self._index.records(others, apart=True))
+        records = [encode_record(own[name]) if name in own else next(stored) for name in names]
+        return Listing(names, records)
 
     def _at(self, wanted: int = 0) -> int:
         """As `ranges.evaluate` takes it, until the next step."""

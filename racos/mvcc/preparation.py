@@ -6,7 +6,7 @@ command may be applied meanwhile.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from racos.mvcc.command import CodedValue, Range, RangeResult, Txn
+from racos.mvcc.command import CodedValue, DeleteRange, Put, Range, RangeResult, Txn
 from racos.mvcc.errors import StoreError
 from racos.mvcc.history import History
 from racos.mvcc.keyindex import KeyIndex
@@ -73,15 +73,19 @@ class Preparation:
         self, reading: Reading, index: KeyIndex, leaves: Sequence[Leaf], revision: int
     ) -> Iterator[int | None]:
         """A range sees the transaction's writes before it, unless it names a revision."""
+        writes: list[Put | DeleteRange] = []
         written: list[tuple[bytes, bytes]] = []
         for leaf in leaves:
             if not isinstance(leaf, Range):
+                writes.append(leaf)
                 written.append(span_of(leaf))
-            elif leaf.range_end and (0 < leaf.revision <= revision or not _meets(leaf, written)):
+            elif not leaf.range_end:
+                self.reads.append(None)
+            elif 0 < leaf.revision <= revision or not _meets(leaf, written):
                 self.reads.append((yield from reading.range(leaf)))
             else:
-                self.reads.append(None)
-                if leaf.range_end and index.order.reaches(leaf.range_end):
+                self.reads.append((yield from reading.range_behind(leaf, writes)))
+                if self.reads[-1] is None:
                     # It is read when the command is applied; others go on before the next such.
                     start, stop = fetch_window(leaf, *index.order.span(leaf.key, leaf.range_end))
                     yield stop - start

@@ -11,25 +11,29 @@ from racos.mvcc.keyindex import KeyIndex
 
 
 def write_put(index: KeyIndex, put: Put, revision: int, previous: KeyValue | None) -> KeyValue:
-    """Write a checked put as part of `revision`; returns the key's new version.
+    """Write a checked put as part of `revision`; returns the key's new version."""
+    kv = version_of(put, revision, previous)
+    index.put(kv, previous)
+    return kv
+
+
+def version_of(put: Put, revision: int, previous: KeyValue | None) -> KeyValue:
+    """What it makes of the previous one.
 
     A put without a lease detaches the key from the one it had, by the new version's lease of 0.
     """
     key, value, lease, _, ignore_value, ignore_lease = put
     if previous is None:
-        kv = KeyValue(key, revision, revision, 1, value, lease)
-    else:
-        old_key, created, _, version, old_value, old_lease = previous
-        kv = KeyValue(
-            old_key,  # every version of a key shares one key object
-            created,
-            revision,
-            version + 1,
-            old_value if ignore_value else value,
-            old_lease if ignore_lease else lease,
-        )
-    index.put(kv, previous)
-    return kv
+        return KeyValue(key, revision, revision, 1, value, lease)
+    old_key, created, _, version, old_value, old_lease = previous
+    return KeyValue(
+        old_key,  # every version of a key shares one key object
+        created,
+        revision,
+        version + 1,
+        old_value if ignore_value else value,
+        old_lease if ignore_lease else lease,
+    )
 
 
 def check_previous(put: Put, index: KeyIndex) -> None:

@@ -185,6 +185,22 @@ def test_a_transaction_that_reads_many_keys(txn):
     assert lines < LINES_MAX
 
 
+OWN_WRITES = {
+    "a new key": (Put(b"pods/00007a", b"new"),),
+    "keys all over it": tuple(Put(key, b"again") for key in names(KEYS)[::200]),
+    "a deletion": (DeleteRange(b"pods/00100", b"pods/00200"), Put(b"pods/00200"), Put(b"q")),
+}
+
+
+@pytest.mark.parametrize("writes", OWN_WRITES.values(), ids=OWN_WRITES)
+@pytest.mark.parametrize("wanted", LISTS.values(), ids=LISTS)
+def test_a_list_behind_writes_to_its_range(wanted, writes):
+    store = filled()
+    written, lines = applied(store, Txn((), (*writes, wanted)))
+    assert written.responses[-1] == store.range(wanted)
+    assert lines < LINES_MAX
+
+
 def test_an_old_page_behind_a_write_to_its_range():
     store, page = filled(), ALL._replace(revision=KEYS - 5, limit=10)
     written, lines = applied(store, Txn((), (Put(b"pods/00007"), page)))

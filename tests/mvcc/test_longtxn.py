@@ -6,10 +6,10 @@ from itertools import islice
 import pytest
 
 from racos.mvcc import longrange, longtxn, txn
-from racos.mvcc.command import Compact, DeleteRange, Put, Range, Txn, TxnResult
+from racos.mvcc.command import Compact, DeleteRange, LeaseGrant, Put, Range, Txn, TxnResult
 from racos.mvcc.errors import Compacted, StoreError
 from racos.mvcc.store import Store
-from tests.mvcc.calls import Calls
+from tests.mvcc.calls import KEYS, LEASES, Calls
 from tests.mvcc.coded import load, plain_command, plain_result
 from tests.mvcc.model import Model
 
@@ -18,6 +18,7 @@ from tests.mvcc.model import Model
 def _six_keys_are_many(monkeypatch):
     monkeypatch.setattr(longrange, "KEYS_PER_STEP", 2)
     monkeypatch.setattr(txn, "KEYS_PER_STEP", 2)
+    monkeypatch.setattr(longtxn, "KEYS_PER_STEP", 2)
     monkeypatch.setattr(longtxn, "_FEW_KEYS", 0)
 
 
@@ -53,6 +54,27 @@ def test_prepared_wholly_or_in_part(seed):
         if rng.random() < 0.3:
             store.commit()
     assert store.state_digest() == silent.state_digest()
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_lists_see_the_writes_before_them(seed):
+    """Also writes to the same key, which the API lets pass in a few cases."""
+    rng = random.Random(seed)
+    store, model, calls = Store(), Model(), Calls(rng)
+    for each in (store, model):
+        for id_ in LEASES:
+            each.apply(LeaseGrant(id_, 60))
+    for _ in range(300):
+        some = [calls.next(store.revision) for _ in range(8)]
+        operations = [each for each in some if isinstance(each, Put | DeleteRange | Range)]
+        operations += [Put(rng.choice(KEYS), b"v"), Range(rng.choice(KEYS), b"\0")]
+        rng.shuffle(operations)
+        command = Txn((), tuple(operations))
+        prepared = store.prepare(command)
+        sum(prepared.steps)
+        found = outcome(store.apply, command, {}, True, prepared)
+        assert found == outcome(model.apply, plain_command(command)), command
+        store.commit()
 
 
 def test_a_revision_that_was_dropped_is_refused_and_not_looked_for():
