@@ -89,13 +89,12 @@ class Reading:
     def range_behind(
         self, request: Range, writes: Sequence[Put | DeleteRange]
     ) -> Steps[RangeResult | None]:
-        """As it will be when these are done, in the next revision; nothing else may be written
-        meanwhile. None if it is short, and better read then."""
+        """As it will be when these writes to its keys are done, in the next revision; nothing else
+        may be written meanwhile. None if it is short, and better read then."""
         index, revision = self._index, self._moment + 1
         yield from load_in_steps(index, request.range_end)
         if not is_long(index, request, 0, self._history):
             return None
-        first, end = span_of(request)
         names = list(index.order.names(*index.order.span(request.key, request.range_end)))
         own: dict[bytes, KeyValue] = {}
         for number, write in enumerate(writes):
@@ -106,7 +105,7 @@ class Reading:
             stop = bisect_left(names, beyond) if beyond else len(names)
             if isinstance(write, DeleteRange):
                 del names[start:stop]
-            elif first <= key and (not end or key < end):
+            else:
                 previous = (own.get(key) or index.get(key)) if start < stop else None
                 own[key] = version_of(write, revision, previous)
                 names[start:stop] = (key,)

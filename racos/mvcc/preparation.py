@@ -17,6 +17,8 @@ from racos.mvcc.txn import Leaf, Path, Removals, check_ranges, leaves_of, remova
 
 __all__ = ["Preparation"]
 
+type _Written = tuple[bytes, bytes, Put | DeleteRange]  # its span, and the operation
+
 
 class Preparation:
     """Go through `steps`: each says as how many keys it counts. The command may be applied before
@@ -73,15 +75,13 @@ class Preparation:
         self, reading: Reading, index: KeyIndex, leaves: Sequence[Leaf], revision: int
     ) -> Iterator[int | None]:
         """A range sees the transaction's writes before it, unless it names a revision."""
-        writes: list[Put | DeleteRange] = []
-        written: list[tuple[bytes, bytes]] = []
+        written: list[_Written] = []
         for leaf in leaves:
             if not isinstance(leaf, Range):
-                writes.append(leaf)
-                written.append(span_of(leaf))
+                written.append((*span_of(leaf), leaf))
             elif not leaf.range_end:
                 self.reads.append(None)
-            elif 0 < leaf.revision <= revision or not _meets(leaf, written):
+            elif 0 < leaf.revision <= revision or not (writes := _within(leaf, written)):
                 self.reads.append((yield from reading.range(leaf)))
             else:
                 self.reads.append((yield from reading.range_behind(leaf, writes)))
@@ -96,6 +96,10 @@ class Preparation:
                 yield removal.step()
 
 
-def _meets(request: Range, spans: Sequence[tuple[bytes, bytes]]) -> bool:
+def _within(request: Range, written: Sequence[_Written]) -> list[Put | DeleteRange]:
     start, end = span_of(request)
-    return any((not end or first < end) and (not last or start < last) for first, last in spans)
+    return [
+        write
+        for first, last, write in written
+        if (not end or first < end) and (not last or start < last)
+    ]

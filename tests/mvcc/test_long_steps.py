@@ -201,6 +201,14 @@ def test_a_list_behind_writes_to_its_range(wanted, writes):
     assert lines < LINES_MAX
 
 
+def test_writes_elsewhere_add_no_steps_to_such_a_list():
+    store, wanted = filled(), Range(b"pods/", b"pods/01000")
+    alone = (Put(b"pods/00007"), wanted)
+    elsewhere = tuple(map(Put, names(1000, b"other/%d")))
+    steps = [list(store.prepare(Txn((), each)).steps) for each in (alone, elsewhere + alone)]
+    assert steps[0] == steps[1]
+
+
 def test_an_old_page_behind_a_write_to_its_range():
     store, page = filled(), ALL._replace(revision=KEYS - 5, limit=10)
     written, lines = applied(store, Txn((), (Put(b"pods/00007"), page)))
