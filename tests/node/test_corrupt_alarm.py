@@ -124,3 +124,13 @@ def test_one_that_was_raised_by_hand_has_no_reason_to_stand(total):
     cluster.do(0, AlarmSwitch(CORRUPT, True))
     cluster.run(0.2)
     assert [cluster.driver(lane).proof.wants_alarm() for lane in range(total)] == [False] * total
+
+
+def test_who_hears_from_too_few_neither_ends_it_nor_says_that_members_differ():
+    cluster = filled()
+    for lane in (1, 2):
+        cluster.driver(lane).proof.comparison._send = lambda *_: None
+    cluster.do(0, AlarmSwitch(CORRUPT, True))
+    cluster.run(2.5)
+    assert cluster.driver(0).proof.wants_alarm() is None
+    assert cluster.reports == []
