@@ -8,10 +8,11 @@ from racos.errors import RequestTimedOut, ShelfError
 from racos.mvcc.command import Compact, Compare, CompareResult, CompareTarget, Put, Txn
 from racos.mvcc.encoding import LIVE, decode_record, encode_record
 from racos.mvcc.shelf import MemoryShelf
+from racos.mvcc.sums import StateSum
 from racos.node.integrity import index_check
 from racos.node.log.cleaner import Space
 from racos.node.peers.state_transfer import Sender
-from racos.node.peers.wire import Hello
+from racos.node.peers.wire import Hello, Sample
 from tests.node.cluster import Cluster
 
 
@@ -331,9 +332,9 @@ def test_a_majority_that_agrees_ends_the_doubt_though_the_odd_one_stays_away(tot
     assert not any(cluster.driver(lane).proof.comparison.undecided for lane in cluster.alive())
 
 
-def with_one_far_behind(lane: int) -> Cluster:
+def with_one_far_behind(lane: int, **options) -> Cluster:
     """It is down, and the others have forgotten the history that it lacks."""
-    cluster = filled(space=Space(history_bytes=20_000), segment_bytes=10_000)
+    cluster = filled(space=Space(history_bytes=20_000), segment_bytes=10_000, **options)
     cluster.crash(lane)
     for number in range(200):
         cluster.do((lane + 1) % 3, Put(b"later", b"%060d" % number))
@@ -364,6 +365,38 @@ def test_a_copy_does_not_decide_between_two_that_differ(odd, seconds):
     cluster.start(odd)
     cluster.run(12.0, lambda: odd in cluster.installed)
     assert [cluster.value(lane, b"odd") for lane in range(3)] == [None] * 3
+
+
+def late_word(cluster: Cluster, sender: int, receiver: int) -> None:
+    """That member goes, and its last word comes after the news of that."""
+    position, mark = cluster.driver(sender).applier.notes[-1]
+    cluster.crash(sender)
+    cluster.driver(receiver).on_messages(sender, [Sample(position, *StateSum.of(mark))])
+    cluster.run(0.2)
+
+
+def test_a_late_word_of_a_member_that_has_gone_withholds_no_copy():
+    """Else the operator would have stopped it in vain."""
+    cluster = filled()
+    cluster.crash(0)
+    spoil_state(cluster, 2)
+    cluster.run(3.0, lambda: cluster.driver(1).proof.comparison.undecided)
+    assert cluster.driver(1).proof.comparison.withheld & 1
+    late_word(cluster, 2, 1)
+    assert not cluster.driver(1).proof.comparison.withheld
+
+
+def test_a_late_word_of_a_member_that_has_gone_proves_nothing():
+    cluster = filled()
+    cluster.crash(0)
+    cluster.crash(1)
+    cluster.driver(2).proof.comparison._send = lambda *_: None
+    cluster.start(1)
+    cluster.run(0.2)
+    late_word(cluster, 2, 1)
+    cluster.start(2).proof.comparison._send = lambda *_: None
+    cluster.run(0.5)
+    assert not cluster.driver(1).proof.proven
 
 
 @pytest.mark.slow

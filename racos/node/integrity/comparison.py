@@ -199,6 +199,9 @@ class Comparison:
             if sample.position <= self._upto():
                 del self._open[peer]
                 self.on_message(peer, sample, now)
+        # A last word may come after the news that its member has gone.
+        self._agree &= connected
+        self._differ &= connected
         if self._inquiry is not None:
             self._conclude(self._inquiry, now, connected)
         if not self.proven and not self.right:
@@ -262,7 +265,7 @@ class Comparison:
             self._asked_at = -1.0  # the others at once
 
     def _maybe_prove(self, now: float, connected: int) -> None:
-        agree, needed = self._agree & connected, max(self._quorum.majority - 1, not self._votes)
+        agree, needed = self._agree, max(self._quorum.majority - 1, not self._votes)
         if self._inquiry is not None or (agree | self.mute & connected).bit_count() < needed:
             return
         if agree.bit_count() < needed and connected & ~(agree | self.mute):
