@@ -3,9 +3,11 @@
 import pytest
 
 from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch, Put
+from racos.mvcc.sums import StateSum
 from racos.node.integrity.comparison import Comparing
 from racos.node.monitoring import alarms
 from racos.node.monitoring.alarms import AlarmKeeper, AutoDisarm
+from racos.node.peers.wire import Sample
 from tests.node.cluster import Cluster
 from tests.node.test_proof import filled, spoil_state, with_one_far_behind
 
@@ -134,3 +136,34 @@ def test_who_hears_from_too_few_neither_ends_it_nor_says_that_members_differ():
     cluster.run(2.5)
     assert cluster.driver(0).proof.wants_alarm() is None
     assert cluster.reports == []
+
+
+def test_words_about_the_state_before_it_was_raised_do_not_end_it():
+    cluster = filled()
+    driver = cluster.driver(0)
+    position, mark = driver.applier.notes[-1]
+    state, past = StateSum.of(mark)
+    for lane in (1, 2):
+        cluster.driver(lane).proof.comparison._send = lambda *_: None
+    cluster.submit(0, AlarmSwitch(CORRUPT, True))
+    cluster.run(1.0, lambda: driver.store.alarms.corrupt)
+    assert driver.proof.wants_alarm() is None
+    driver.on_messages(2, [Sample(position, state + 1, past)])
+    driver.on_messages(1, [Sample(position, state, past)])
+    cluster.run(0.2)
+    assert driver.proof.wants_alarm() is None
+
+
+def test_the_doubt_ends_by_a_copy_that_begins_behind_the_last_batch():
+    """Empty slots follow that batch, and the copy can say nothing of the state before them. Its
+    lane stays on, as another batch would switch it on again."""
+    cluster = with_one_far_behind(0, lane_off_after=1000.0, lane_off_after_break=1000.0)
+    spoil_state(cluster, 2)
+    cluster.do(1, Put(b"a", b""))
+    cluster.run(3.0, lambda: cluster.driver(1).proof.comparison.undecided)
+    cluster.crash(2)
+    cluster.start(0)
+    cluster.run(12.0, lambda: bool(cluster.installed))
+    cluster.run(0.5)
+    assert cluster.driver(0).applier.notes[0][0] > cluster.driver(1).applier.notes[-1][0]
+    assert cluster.driver(1).proof.wants_alarm() is False
