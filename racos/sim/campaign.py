@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from racos.paths import exists
+from racos.sim.differing import DifferingWorld
 from racos.sim.growing import GrowingWorld
 from racos.sim.options import Options, changed, draw
 from racos.sim.transitions import EXPECTED
@@ -54,7 +55,8 @@ class Failure:
 def run_one(options: Options, write: Callable[[str], None] | None = None) -> Outcomes | Failure:
     """One world, to its end."""
     begun = time.process_time()
-    world = (GrowingWorld if options.grows else World)(options, write)
+    kind = GrowingWorld if options.grows else DifferingWorld if options.differs else World
+    world = kind(options, write)
     try:
         outcomes = world.run()
         outcomes.cpu_seconds = time.process_time() - begun

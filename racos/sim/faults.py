@@ -29,8 +29,8 @@ _LEFT_ALONE = 0.9  # share of the losses that spare a node whose disk is lost
 _BEHIND_SLOTS = 100
 _FLIPS = 5  # of bits at once, where a disk rots
 _NARROW_SECONDS = (0.03, 0.1, 0.5, 2.0)  # that the largest value takes on a narrow link
-# Done by the network itself, or by the world (racos.sim.growing).
-_PASSIVE = ("loss", "duplicate", "reorder", "adversary", "grow")
+# Done by the network itself, or by the world (racos.sim.growing, racos.sim.differing).
+_PASSIVE = ("loss", "duplicate", "reorder", "adversary", "grow", "differ")
 
 
 class Faults:

@@ -332,14 +332,18 @@ class Machine:
         return dict.fromkeys(lanes, self.options.delay + 2 * far)
 
     def _report(self, text: str) -> None:
-        """What the node says to its operator. Nothing here harms a state behind the node's back, so
-        one that it finds wrong is a bug, though it would be replaced. So is a value that it calls
-        lost: the operator would put it again from a backup."""
+        """What the node says to its operator. A value that it calls lost is a bug: the operator
+        would put it again from a backup."""
         self.reports.append(text)
-        if text.startswith(_WRONG) or "does not add up" in text:
-            raise Violation("P-8", f"n{self.lane} reports {text}")
+        self._check_state(text)
         if text.startswith("heal.lost") and not any(map(self.options.on, _HIDING)):
             raise Violation("P-7", f"n{self.lane} reports {text}")
+
+    def _check_state(self, report: str) -> None:
+        """Nothing here harms a state behind the node's back, so one that it finds wrong is a bug,
+        though it would be replaced."""
+        if report.startswith(_WRONG) or "does not add up" in report:
+            raise Violation("P-8", f"n{self.lane} reports {report}")
 
     def _open_ballast(self) -> None:
         """As `racos.node.disk.datadir` does: a start on a full disk has to write a little, too."""

@@ -1,7 +1,7 @@
 """A sequential key-value store, as plain as can be: what one client alone would see.
 
 Covers what the simulated clients ask: puts, deletes, transactions of ranges, puts and deletes
-guarded by compares, leases, compaction, users, and reads at any revision kept.
+guarded by compares, leases, compaction, users, the alarm CORRUPT, and reads at any revision kept.
 """
 
 from bisect import bisect_right
@@ -12,6 +12,7 @@ from sortedcontainers import SortedDict  # type: ignore[import-untyped]
 
 from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
+    AlarmResult,
     AlarmSwitch,
     AuthResult,
     ByUser,
@@ -58,6 +59,7 @@ class Model:
     def __init__(self) -> None:
         self.revision = 1
         self.compacted = -1
+        self.is_alarmed = False  # by CORRUPT
         self.events: dict[int, list[Event]] = {}  # by revision
         self.leases = LeaseModel()
         self.users = UserModel(self.leases)
@@ -70,6 +72,11 @@ class Model:
         caller = None
         if isinstance(command, ByUser):
             command, caller = command
+        if isinstance(command, AlarmSwitch):
+            self.is_alarmed = command.on
+            return AlarmResult(self.revision, command.alarm)
+        if self.is_alarmed and not isinstance(command, AuthCommand | LeaseRenew):
+            return Refused("ClusterCorrupt")
         if refusal := self.users.refusal(command, caller):
             return Refused(refusal)
         if isinstance(command, AuthCommand):
@@ -77,7 +84,7 @@ class Model:
             return AuthResult(self.revision)
         if isinstance(command, Compact):
             return self._compact(command.revision)
-        assert not isinstance(command, AlarmSwitch | Load), "simulated clients send none"
+        assert not isinstance(command, Load), "simulated clients send none"
         self._changes: list[Event] = []
         result: Result | Refused
         if isinstance(command, Put | DeleteRange | Txn):

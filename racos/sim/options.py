@@ -9,6 +9,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from racos.core.engine import ENGINES, LANES, data_fragments_max
+from racos.node.integrity.comparison import Comparing
 from racos.node.integrity.scrubber import Scrubbing
 from racos.node.log.checkpoint import Flushes
 from racos.node.log.cleaner import Space
@@ -48,9 +49,11 @@ FAULTS = (
     "grow",  # members come and go, and with them the number of those with a vote
     "away",  # one node after the other is dead for so long that it takes the state of another
     "narrow",  # links carry so little for a while that frames queue up, and take many ticks each
+    "differ",  # the state of one node at a time goes wrong behind its back
 )
 # Drawn apart: see `_timed`, `_lossy`, `_replacing`, `_filled`, `_narrowed` and `_served`.
 _GROWING = 0.05  # of the seeds
+_DIFFERING = 0.1  # of those that are fit for it
 _APART = (
     "rot",
     "decay",
@@ -64,6 +67,7 @@ _APART = (
     "grow",
     "narrow",
     "hang",
+    "differ",
 )
 
 
@@ -122,6 +126,7 @@ class Options:
     earlier: int = 0  # so many nodes say that their version knows no lost vetoes
     scrub_pause: float = 600.0  # from one scrub to the next: longer than any run, so there is one
     scrub_rate: int = 8 << 20  # bytes per second
+    compare_every: float = 2.0  # from one word about its state to a node's next
     request_seconds: float = 1.5
     flush_seconds: float = 30.0  # from one flush of the index to the next
     indexes: int = 0  # nodes with the real index; the others have a shelf in memory
@@ -145,6 +150,14 @@ class Options:
         """Whether members come and go; the queue engine has the same ones for ever."""
         return self.engine == LANES and self.on("grow")
 
+    @property
+    def differs(self) -> bool:
+        """Whether states go wrong; the queue engine replaces none. All nodes are needed in the end,
+        and an odd number of them, so that one of two states has a majority."""
+        may_lack = any(map(self.on, ("rot", "replace", "grow")))
+        is_fit = self.engine == LANES and self.nodes > 1 and self.nodes % 2 == 1 and not may_lack
+        return is_fit and self.on("differ")
+
     def of_node(self) -> NodeOptions:
         """What a node's driver is told of them."""
         return NodeOptions(
@@ -154,6 +167,7 @@ class Options:
             space=Space(history_bytes=self.history_bytes, grace_seconds=self.grace_seconds),
             scrubbing=Scrubbing(self.scrub_rate, self.scrub_pause),
             flushes=Flushes(seconds=self.flush_seconds),
+            comparing=Comparing(self.compare_every),
             engine=self.engine,
             part_bytes=self.part_bytes,
         )
@@ -229,7 +243,17 @@ def draw(seed: int) -> Options:
         options = replace(options, lane_off_after_break=options.suspect_after)  # as servers do
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
     options = _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
-    return _ordering(_chilled(options))
+    return _differing(_ordering(_chilled(options)))
+
+
+def _differing(options: Options) -> Options:
+    """In a part of the worlds states go wrong."""
+    source = random.Random(f"differing {options.seed}")
+    if source.random() >= _DIFFERING or _is_long(options.seed):
+        return options
+    every = source.choice((0.1, 0.5, 2.0))
+    other = replace(options, faults=(*options.faults, "differ"), compare_every=every)
+    return other if other.differs else options
 
 
 def _kind(options: Options, source: random.Random) -> Options:

@@ -39,6 +39,8 @@ EXPECTED = (
     "fragments dropped by a scrub",
     "starts refused",
     "states taken",
+    "states found wrong",
+    "alarms raised",
     "disks lost",
     "disks rebuilt",
     "members replaced",

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 
 from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
+    AlarmSwitch,
     ByUser,
     Command,
     Compact,
@@ -66,7 +67,8 @@ class Linear:
             number = self._names.of(command)
             if number is None:
                 assert isinstance(
-                    unsigned(command), Compact | LeaseRenew | LeaseExpire | AuthCommand
+                    unsigned(command),
+                    Compact | LeaseRenew | LeaseExpire | AuthCommand | AlarmSwitch,
                 )
                 before = self.model.revision
                 self.model.apply(command)
