@@ -18,6 +18,7 @@ from racos.storage.staging import INDEX_FOLDER
 from tests.compat.endpoints import channel
 from tests.e2e.backups import etcdctl
 from tests.e2e.test_origin import logged
+from tests.robustness.test_two_members import go_on_alone
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -162,3 +163,20 @@ def test_a_third_that_needs_a_copy_gets_that_of_the_member_that_is_left_running(
         cluster.wait_ready()
         for name in cluster.names:
             assert etcdctl(f"--endpoints={cluster.endpoint(name)}", "get", "k7") == "k7\nright\n"
+
+
+def test_of_two_members_that_differ_one_goes_on_alone() -> None:
+    large = b"x" * 9000
+    with LocalCluster(2, flags=("--corrupt-check-time=300ms",)) as cluster:
+        right = f"--endpoints={cluster.endpoint('n2')}"
+        etcdctl(right, "put", "k7", large.decode())
+        cluster.stop("n1")
+        change(cluster, "n1", b"k7")
+        cluster.start("n1")
+        until(cluster, "n2", "racos_alarms", 1)
+        for name in cluster.names:
+            cluster.stop(name)
+        go_on_alone(cluster, "n2")
+        etcdctl(right, "put", "a", "b")
+        assert etcdctl(right, "get", "k7", "--print-value-only").encode() == large + b"\n"
+        assert etcdctl(right, "alarm", "list") == ""
