@@ -23,6 +23,7 @@ from racos.mvcc.view import View
 from racos.node.disk.datadir import LOG_FOLDER, aside
 from racos.node.settings.identity import recall
 from racos.paths import exists, is_dir
+from racos.salvage.differences import differing
 from racos.salvage.remains import Remains
 from racos.salvage.state import State, common_generations
 from racos.salvage.strangers import strangers
@@ -121,6 +122,12 @@ def salvage(
         # It is removed unasked, so it has a name that nobody gives to a copy of their data.
         scratch = target.with_name(f"{target.name}.racos-scratch")
         stack.callback(shutil.rmtree, scratch, ignore_errors=True)
+        base = _newest(survivors)
+        if base is not None and (other := differing(base, survivors, scratch, progress)):
+            raise NotSalvaged(
+                f"{base.directory} and {other.directory} have different keys after the same "
+                "writes: move `index` out of the one that you take to be wrong"
+            )
         return _attempts(survivors, scratch, target, progress, accept_loss)
 
 

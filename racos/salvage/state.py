@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from racos.core.generations import Generations, Regroup
+from racos.core.messages import AppliedRecord
 from racos.core.settings import ROUNDS_MAX
 from racos.mvcc.command import Command, Puts, Signed, Swaps
 from racos.mvcc.compared import Compared
@@ -68,9 +69,7 @@ class State:
 
     def catch_up(self, *, is_complete: bool) -> None:
         """Apply what the logs have. `is_complete`: they have every acknowledged write."""
-        # All logs together: of the same slots each tells what the others do.
-        told = [record for survivor in self._survivors for record in survivor.applied]
-        for record in sorted(told, key=attrgetter("start")):
+        for record in self._told():
             if record.start > self.position:
                 if record.start - self.position > ROUNDS_MAX * self._generations.newest.total:
                     self.is_cut = True
@@ -86,6 +85,23 @@ class State:
         else:
             self._guess(None, is_complete=is_complete and not self.regroups)
         self._step()
+
+    def reach(self, end: int) -> bool:
+        """Apply what was decided below `end`; whether the logs had all of that."""
+        for record in self._told():
+            if record.start > self.position:
+                break
+            for position in record.ones:
+                if self.position <= position < end:
+                    self._apply_decided(position)
+            self.position = max(self.position, min(record.end, end))
+        self._step()
+        return self.position == end and not (self.lost_batches or self.lost_writes)
+
+    def _told(self) -> list[AppliedRecord]:
+        """By all logs together: of the same slots each tells what the others do."""
+        told = [record for survivor in self._survivors for record in survivor.applied]
+        return sorted(told, key=attrgetter("start"))
 
     def _apply_decided(self, position: int) -> None:
         descriptor = self._descriptor(position)
