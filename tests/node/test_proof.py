@@ -332,6 +332,42 @@ def test_a_majority_that_agrees_ends_the_doubt_though_the_odd_one_stays_away(tot
     assert not any(cluster.driver(lane).proof.comparison.undecided for lane in cluster.alive())
 
 
+def test_who_agrees_on_a_later_state_counts_though_it_knows_nothing_of_that_in_question():
+    """It has started since. Else two that agree would be taken for no majority."""
+    cluster = filled()
+    position, mark = cluster.driver(0).applier.notes[-1]
+    cluster.crash(0)
+    cluster.do(1, Put(b"a", b""))
+    cluster.run(1.0)
+    cluster.shelves[2].flush()
+    cluster.crash(2)
+    cluster.start(2)
+    cluster.run(0.2)
+    assert cluster.driver(2).applier.notes[0][0] > position
+    cluster.start(0).proof.comparison._send = lambda *_: None
+    state, past = StateSum.of(mark)
+    cluster.driver(1).on_messages(0, [Sample(position, state + 1, past)])
+    cluster.run(3.0)
+    assert told(cluster, "no majority") == []
+    assert told(cluster, "wrong_lanes=0")
+
+
+def test_who_has_been_replaced_meanwhile_differs_no_more():
+    cluster = filled()
+    position, mark = cluster.driver(0).applier.notes[-1]
+    cluster.do(1, Put(b"a", b""))
+    cluster.run(1.0)
+    cluster.shelves[0].flush()
+    cluster.crash(0)
+    cluster.start(0)  # as on a copy, it knows only the newest state
+    cluster.run(0.2)
+    cluster.pause(2)
+    state, past = StateSum.of(mark)
+    cluster.driver(1).on_messages(0, [Sample(position, state + 1, past)])
+    cluster.run(3.0)
+    assert told(cluster, "differ") == []
+
+
 def with_one_far_behind(lane: int, **options) -> Cluster:
     """It is down, and the others have forgotten the history that it lacks."""
     cluster = filled(space=Space(history_bytes=20_000), segment_bytes=10_000, **options)

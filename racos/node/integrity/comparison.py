@@ -248,9 +248,13 @@ class Comparison:
     def _compare(self, peer: int, sample: Sample, own: StateSum, now: float) -> None:
         said = StateSum(sample.state, sample.past)
         self._compared += 1
-        if self._inquiry is not None and self._inquiry.position == sample.position:
-            self._inquiry.said[peer] = said
+        inquiry = self._inquiry
+        if inquiry is not None and inquiry.position == sample.position:
+            inquiry.said[peer] = said
         if said.agrees(own):
+            if inquiry is not None and inquiry.position < sample.position:
+                # It may have started since, or been replaced, and cannot speak of that position.
+                inquiry.said[peer] = inquiry.said[self._me]
             self._agree |= 1 << peer
             self._differ &= ~(1 << peer)
             self.wrong &= ~(1 << peer)
