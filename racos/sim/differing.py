@@ -258,12 +258,13 @@ class DifferingWorld(World):
             raise Violation("P-14", f"after the heal: {'; '.join(self._disputes())}")
 
     def _needs_operator(self) -> bool:
-        """Whether those that are not behind have no majority of equal states."""
+        """Whether those that need no copy have no majority of equal states."""
         drivers = [machine.driver for machine in self.machines if machine.driver is not None]
         newest = max([driver.applier.position for driver in drivers], default=0)
         floor = min([each.catalog.past.floor for each in drivers if each.frontier >= newest])
-        states = [flaws_of(each.shelf) for each in drivers if each.frontier >= floor]
-        return max(map(states.count, states)) < self.quorum.majority
+        able = [each for each in drivers if each.frontier >= floor and not each.applier.stuck]
+        states = [flaws_of(each.shelf) for each in able]
+        return max(map(states.count, states), default=0) < self.quorum.majority
 
     def _decide_by_hand(self) -> None:
         wrong = [machine for machine in self.machines if flaws_of(machine.shelf)]
@@ -293,6 +294,8 @@ class DifferingWorld(World):
                 yield f"n{machine.lane} is in doubt"
             elif driver.store.alarms.corrupt or driver.keeper.receiver.active:
                 yield f"n{machine.lane} has the alarm, or takes a state"
+            elif driver._in_flight or driver.batcher.commands or driver.batcher.ready:
+                yield f"n{machine.lane} has proposals, of which one may raise the alarm late"
 
     def _judge(self, core: tuple[int, ...]) -> None:
         super()._judge(core)

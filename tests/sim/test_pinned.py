@@ -231,6 +231,26 @@ PINNED = [
         "lane_off_after_break=0.25,scrub_pause=0.1,flush_seconds=0.02,cache_bytes=2000",
         id="one-was-down-and-the-other-could-not-read-what-the-third-had-missed",
     ),
+    pytest.param(
+        68,
+        "seconds=8,calls=500,messages=20000,faults=reorder+damage+differ,fault_every=2,clients=8,"
+        "think=0.002,keys=5,reads=0.6,bursts=0.3,large=0,compactions=0.05,delay=0.005,"
+        "sync=0.0001,turn=0.0005,loss=0.2,duplicate=0.1,segment_bytes=16384,history_bytes=0,"
+        "rounds_max=4,suspect_after=0.1,lane_off_after=0.1,compare_every=0.5,flush_seconds=0.02,"
+        "part_bytes=300,cold=1",
+        id="a-late-word-of-the-stopped-member-withheld-the-copy",
+    ),
+    pytest.param(
+        966000356,
+        "seconds=8,messages=20000,"
+        "faults=reorder+partition+storm+sync_error+adversary+wipe+differ,fault_every=2,clients=2,"
+        "ttl=2,archivists=2,think=0.1,keys=20,reads=0.2,swaps=0.8,large=0.8,large_bytes=600,"
+        "compactions=0.05,delay=0.02,sync=0.01,timer=0.04,loss=0.01,duplicate=0.01,"
+        "segment_bytes=16384,history_bytes=0,grace_seconds=0.5,rounds_max=4,suspect_after=0.5,"
+        "lane_off_after=0.1,earlier=3,compare_every=0.1,flush_seconds=0.02,cache_bytes=2000,"
+        "part_bytes=300,cold=1",
+        id="all-agreed-and-an-old-inquiry-found-no-majority",
+    ),
 ]
 
 
