@@ -167,3 +167,19 @@ def test_the_doubt_ends_by_a_copy_that_begins_behind_the_last_batch():
     cluster.run(0.5)
     assert cluster.driver(0).applier.notes[0][0] > cluster.driver(1).applier.notes[-1][0]
     assert cluster.driver(1).proof.wants_alarm() is False
+
+
+def test_who_raised_it_does_not_end_it_on_answers_to_an_earlier_question():
+    cluster = filled()
+    cluster.crash(0)
+    spoil_state(cluster, 2)
+    driver = cluster.driver(1)
+    cluster.run(3.0, lambda: driver.proof.comparison.undecided)
+    cluster.driver(2).proof.comparison._send = lambda *_: None
+    cluster.run(0.2)
+    inquiry = driver.proof.comparison._inquiry
+    cluster.do(1, AlarmSwitch(CORRUPT, True))
+    cluster.run(0.2)
+    driver.on_messages(2, [Sample(inquiry.position, *inquiry.said[1])])
+    cluster.run(0.2)
+    assert driver.proof.wants_alarm()

@@ -251,6 +251,16 @@ PINNED = [
         "part_bytes=300,cold=1",
         id="all-agreed-and-an-old-inquiry-found-no-majority",
     ),
+    pytest.param(
+        4560,
+        "seconds=5,calls=5000,messages=25000,faults=kill+away+narrow+hang+differ,fault_every=2,"
+        "clients=1,watchers=2,holders=1,ttl=3,controllers=10,compact_seconds=0.5,archivists=2,"
+        "think=0.01,keys=300,bursts=0.3,large=0.1,large_bytes=600,compactions=0.05,delay=0.0001,"
+        "turn=0.0005,duplicate=0.5,segment_bytes=16384,history_bytes=0,grace_seconds=0.5,"
+        "rounds_max=8,suspect_after=0.5,lane_off_after=0.1,earlier=5,compare_every=0.1,"
+        "flush_seconds=0.5,indexes=3,cache_bytes=2000,part_bytes=1000",
+        id="an-inquiry-from-before-the-alarm-ended-it",
+    ),
 ]
 
 

@@ -147,7 +147,7 @@ class Comparison:
         """Whether writes have to stop; None until the others have been asked again."""
         if is_raised != self._is_alarmed:
             self._is_alarmed, self._is_outdated = is_raised, is_raised != self.undecided
-            if self._is_outdated:
+            if self._keeps_asking:
                 self._inquiry = None
         return None if self._is_outdated else self.undecided
 
