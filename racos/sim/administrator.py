@@ -43,7 +43,7 @@ def by_root(command: Command, driver: Driver) -> Command:
     return ByUser(unsigned(command), Caller(ROOT, accounts.revision))
 
 
-class _Unheard:
+class Unheard:
     """The model takes these commands from the decided order; the state shows what they came to."""
 
     def done(self) -> bool:
@@ -73,7 +73,7 @@ class Administrator:
     def _ask(self, driver: Driver) -> None:
         commands = [self._draw_change()] if driver.store.accounts.enabled else self._set_up()
         for command in commands:
-            driver.submit(by_root(command, driver), _Unheard())
+            driver.submit(by_root(command, driver), Unheard())
 
     def _set_up(self) -> Iterator[AuthCommand]:
         yield from (UserAdd(ROOT), UserGrant(ROOT, ROOT))

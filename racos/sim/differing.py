@@ -13,13 +13,14 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from pathlib import Path
 
 from racos.core.messages import Buffer
-from racos.mvcc.command import Alarm, AlarmSwitch, PutResult, Result
+from racos.mvcc.command import Alarm, AlarmSwitch, PutResult
 from racos.mvcc.encoding import ALARMS, SUMS, after, alarm_key, alarm_of
 from racos.mvcc.shelf import Shelf
 from racos.node.driver import Driver
 from racos.node.integrity.comparison import PATIENCE_SECONDS
 from racos.node.monitoring.alarms import CHECK_SECONDS, AlarmKeeper, AutoDisarm
 from racos.node.requests.applier import Applier
+from racos.sim.administrator import Unheard
 from racos.sim.checks.alarms import Alarms, Flaws
 from racos.sim.checks.state import Digests
 from racos.sim.clients import Client
@@ -41,19 +42,6 @@ _STANDOFF_SECONDS = 2.0  # for which writes are tried in vain
 def flaws_of(shelf: Shelf, kinds: Container[int] = (_COUNTED, _UNCOUNTED)) -> Flaws:
     alarms = [alarm_of(entry) for entry in shelf.keys(ALARMS, after(ALARMS))]
     return frozenset([alarm.member for alarm in alarms if alarm.kind in kinds])
-
-
-class _Unwaited:
-    """The reply to a command whose outcome matters to nobody."""
-
-    def done(self) -> bool:
-        return False
-
-    def seconds_left(self) -> float:
-        return float("inf")
-
-    def set_result(self, _result: Result, /) -> None: ...
-    def set_exception(self, _error: Exception, /) -> None: ...
 
 
 class DifferingMachine(Machine):
@@ -86,7 +74,7 @@ class DifferingMachine(Machine):
         assert self.driver is not None
         self._note_state()
         self.alarms.proposed(self.lane, switch, self.driver.applier.position)
-        self.driver.submit(switch, _Unwaited())
+        self.driver.submit(switch, Unheard())
 
     def send(self, lane: int, header: bytes, blobs: Sequence[Buffer] = ()) -> bool:
         self._note_state()
