@@ -1,7 +1,7 @@
 """A sequential key-value store, as plain as can be: what one client alone would see.
 
 Covers what the simulated clients ask: puts, deletes, transactions of ranges, puts and deletes
-guarded by compares, leases, compaction, users, the alarm CORRUPT, and reads at any revision kept.
+guarded by compares, leases, compaction, users, alarms, and reads at any revision kept.
 """
 
 from bisect import bisect_right
@@ -12,6 +12,8 @@ from sortedcontainers import SortedDict  # type: ignore[import-untyped]
 
 from racos.mvcc.auth.commands import AuthCommand
 from racos.mvcc.command import (
+    Alarm,
+    AlarmKind,
     AlarmResult,
     AlarmSwitch,
     AuthResult,
@@ -59,7 +61,8 @@ class Model:
     def __init__(self) -> None:
         self.revision = 1
         self.compacted = -1
-        self.is_alarmed = False  # by CORRUPT
+        self.alarms: set[Alarm] = set()
+        self.refused_for_space = 0
         self.events: dict[int, list[Event]] = {}  # by revision
         self.leases = LeaseModel()
         self.users = UserModel(self.leases)
@@ -73,11 +76,9 @@ class Model:
         if isinstance(command, ByUser):
             command, caller = command
         if isinstance(command, AlarmSwitch):
-            self.is_alarmed = command.on
+            (self.alarms.add if command.on else self.alarms.discard)(command.alarm)
             return AlarmResult(self.revision, command.alarm)
-        if self.is_alarmed and not isinstance(command, AuthCommand | LeaseRenew):
-            return Refused("ClusterCorrupt")
-        if refusal := self.users.refusal(command, caller):
+        if refusal := self._refusal_by_alarms(command) or self.users.refusal(command, caller):
             return Refused(refusal)
         if isinstance(command, AuthCommand):
             self.users.change(command)
@@ -105,6 +106,15 @@ class Model:
         keys = _inside(self._versions, request.key, request.range_end)
         found = [self._at(key, revision) for key in keys]
         return tuple(kv for kv in found if kv is not None)
+
+    def _refusal_by_alarms(self, command: Command) -> str:
+        kinds = {alarm.kind for alarm in self.alarms}
+        if AlarmKind.CORRUPT in kinds and not isinstance(command, AuthCommand | LeaseRenew):
+            return "ClusterCorrupt"
+        if AlarmKind.NOSPACE in kinds and _takes_space(command):
+            self.refused_for_space += 1
+            return "SpaceExceeded"
+        return ""
 
     def _at(self, key: bytes, revision: int) -> KeyValue | None:
         revisions, versions = self._versions[key]
@@ -220,6 +230,13 @@ class Model:
             CompareResult.GREATER: actual > operand,  # type: ignore[operator]
             CompareResult.LESS: actual < operand,  # type: ignore[operator]
         }[CompareResult(compare.result)]
+
+
+def _takes_space(command: Command | Operation) -> bool:
+    """Of a transaction both branches count, whichever it would take."""
+    if isinstance(command, Txn):
+        return any(map(_takes_space, (*command.success, *command.failure)))
+    return isinstance(command, Put | LeaseGrant)
 
 
 def _inside(keys: SortedDict[bytes, object], start: bytes, end: bytes) -> Iterable[bytes]:

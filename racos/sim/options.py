@@ -107,6 +107,7 @@ class Options:
     inline_limit: int = 256
     compactions: float = 0.02  # share of operations
     defrag_every: float = 0.0  # mean time between two defragmentations; 0: there are none
+    no_space_every: float = 0.0  # likewise, between two switches of the alarm NOSPACE
     delay: float = 0.0005  # mean of one message
     far: float = 0.0  # so much longer take messages from and to the node n1
     sync: float = 0.001  # mean of one sync
@@ -243,7 +244,15 @@ def draw(seed: int) -> Options:
         options = replace(options, lane_off_after_break=options.suspect_after)  # as servers do
     options = _narrowed(_shared(_growing(_leased(_stored(_kind(options, source))))))
     options = _archived(_crowded(_stretched(_hanging(_decaying(_signed(_swapping(options)))))))
-    return _differing(_ordering(_chilled(options)))
+    return _spaceless(_differing(_ordering(_chilled(options))))
+
+
+def _spaceless(options: Options) -> Options:
+    """In a part of the worlds the alarm NOSPACE comes and goes."""
+    source = random.Random(f"spaceless {options.seed}")
+    if source.random() >= 0.08 or _is_long(options.seed):
+        return options
+    return replace(options, no_space_every=source.choice((0.02, 0.2)))
 
 
 def _differing(options: Options) -> Options:

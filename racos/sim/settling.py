@@ -182,5 +182,6 @@ class FinalClient(Client):
     def finish(self, call: Call, outcome: Outcome, answer: Answer) -> None:
         if call.outcome is Outcome.OPEN:
             self.last = call
-            self.written += outcome is Outcome.OK and not call.is_read
+            is_answered = outcome is Outcome.OK and answer != "SpaceExceeded"
+            self.written += is_answered and not call.is_read
         super().finish(call, outcome, answer)

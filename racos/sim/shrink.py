@@ -45,6 +45,7 @@ def _smaller(failure: Failure) -> Iterator[Options]:
     for name, plain in (
         ("indexes", 0),
         ("users", 0),
+        ("no_space_every", 0.0),
         ("archivists", 0),
         ("swaps", 0.0),
         ("watchers", 1),

@@ -41,6 +41,7 @@ EXPECTED = (
     "states taken",
     "states found wrong",
     "alarms raised",
+    "refused for want of space",
     "disks lost",
     "disks rebuilt",
     "members replaced",

@@ -49,6 +49,7 @@ from racos.sim.lease_model import LeaseModel
 from racos.sim.machine import SECRET, Machine
 from racos.sim.model import Model
 from racos.sim.network import Frame, Network
+from racos.sim.no_space import NoSpace
 from racos.sim.options import Options
 from racos.sim.settling import Settling
 from racos.sim.telling import tell
@@ -136,9 +137,7 @@ class World:
             Controller(number, options, self.events, self.machines, self.record)
             for number in range(options.controllers)
         ]
-        self._administrator = (
-            Administrator(options, self.events, self.machines) if options.users else None
-        )
+        self._operators = list(self._make_operators())
         self.watchers = [
             Watcher(number, options, self.events, self.machines)
             for number in range(options.watchers)
@@ -153,6 +152,12 @@ class World:
 
     def _make_machine(self, lane: int, folder: Path | None) -> Machine:
         return Machine(self.options, lane, self.quorum, self.events, self, folder)
+
+    def _make_operators(self) -> Iterator[Administrator | NoSpace]:
+        if self.options.users:
+            yield Administrator(self.options, self.events, self.machines)
+        if self.options.no_space_every:
+            yield NoSpace(self.options, self.events, self.machines)
 
     # -- the run ---------------------------------------------------------------------------------
 
@@ -236,8 +241,8 @@ class World:
             client.stopped = True
         for archivist in self.archivists:
             archivist.stopped = True
-        if self._administrator is not None:
-            self._administrator.stopped = True
+        for operator in self._operators:
+            operator.stopped = True
         for machine in self.machines:
             if machine.lane not in core:
                 machine.kill(power=True, why="never to come back")
@@ -277,6 +282,7 @@ class World:
         self._judge_archives(model, calm=calm)
         self._count_leases(model.leases)
         self.transitions.note_order((command for _, command in called), model.users.verdicts)
+        self.transitions.counts["refused for want of space"] = model.refused_for_space
         final = Final(model, self.record.heads)
         counters = Counters(self.record.calls)
         for lane in core:

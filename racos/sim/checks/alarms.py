@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from racos.mvcc.command import AlarmSwitch, Command
+from racos.mvcc.command import AlarmKind, AlarmSwitch, Command
 from racos.sim.violation import Violation
 
 type Flaws = frozenset[int]  # by which a state differs from the one that the order makes
@@ -58,7 +58,9 @@ class Alarms:
         raised: list[int] = []
         is_raised = False
         for place, command in order:
-            if isinstance(command, AlarmSwitch) and command.on != is_raised:
+            if not isinstance(command, AlarmSwitch) or command.alarm.kind != AlarmKind.CORRUPT:
+                continue
+            if command.on != is_raised:
                 is_raised = command.on
                 raised += [place] * is_raised
         for lane, position, reached in self._endings:
