@@ -51,7 +51,8 @@ async def test_a_new_cluster_serves_soon_and_idle_reads_take_one_round_trip() ->
 
 async def test_one_far_member_does_not_set_the_pace_of_two_near_ones() -> None:
     cluster = NetworkedCluster(3, 1)
-    cluster.move_away("n3", DELAY / 4)
+    way = DELAY / 2  # far more than a call takes on a busy machine
+    cluster.move_away("n3", way)
     with cluster:
         log = cluster.log_path("n3")
         await asyncio.to_thread(wait_until, lambda: "member.far" in log.read_text(), "the word")
@@ -62,9 +63,9 @@ async def test_one_far_member_does_not_set_the_pace_of_two_near_ones() -> None:
     for each in load.operations:
         assert each.outcome is Outcome.OK, each.error
         took[each.member].append((each.end - each.begin) / 1e9)
-    assert min(took["n3"]) >= DELAY / 2, "the wire takes no time"
+    assert min(took["n3"]) >= 2 * way, "the wire takes no time"
     for name in ("n1", "n2"):
-        assert_time(statistics.median(took[name]), DELAY / 4, f"a call to {name}, seconds")
+        assert_time(statistics.median(took[name]), way, f"a call to {name}, seconds")
 
 
 async def test_packets_that_one_member_loses_are_soon_sent_again() -> None:
