@@ -97,3 +97,10 @@ def test_a_third_ends_the_alarm_only_if_it_agrees_and_has_applied_it(third, posi
     assert ended(SOUND, 11) == 1
     with pytest.raises(Violation, match="n0 ends that of slot 10"):
         ended(third, position)
+
+
+def test_the_alarm_nospace_neither_counts_as_corrupt_nor_ends_it():
+    no_space = Alarm(1, AlarmKind.NOSPACE)
+    raised, cleared = AlarmSwitch(no_space, True), AlarmSwitch(no_space, False)
+    assert Alarms(majority=2).check([(5, raised), (6, cleared), (10, ON)]) == 1
+    assert Alarms(majority=2).check([(10, ON), (11, cleared), (12, ON)]) == 1
