@@ -24,13 +24,15 @@ _CHANGE: Final = 1.5  # times as long, or as short, as it was said to be: then i
 _HELD_TIMES_BEGIN: Final = 2.5
 _HELD_TIMES_END: Final = 1.5
 _HELD_SHARE_MIN: Final = 0.015  # less is not worth a word: who tells of pauses has far more
+# A pause that falls into a sync makes that long, too, and longer than the timer is late: it begins
+# up to a tick before the timer is due. Only syncs that are longer still tell of the disk.
+_DISK_SECONDS_MORE: Final = 0.04
 _VOTE_TIMES: Final = 2  # a vote takes a sync and a round trip once more,
 _VOTE_MICROS: Final = 4000  # and its work, and that for the wider batches
 # Rounds that pass among near members, at most: a far one passes over those of a round trip at once.
 _ROUND_MICROS: Final = 1000
 _AHEAD_SHARE: Final = 3 / 8  # of the window, at most: two batches of its own have to fit in
 _EVENTS: Final = {  # in the log, by cause
-    None: "member.waited_for round_trip_ms",
     "distance": "member.far round_trip_ms",
     "pauses": "member.paused pause_ms",
     "disk": "disk.uneven sync_ms",
@@ -48,6 +50,7 @@ class Stragglers:
     """One per driver."""
 
     __slots__ = (
+        "_causes",
         "_has_most_writes",
         "_is_the_disk",
         "_measured_at",
@@ -66,6 +69,7 @@ class Stragglers:
         self._writes: Writes | None = None  # then
         self._has_most_writes = False
         self._is_the_disk = False  # that its pauses come from
+        self._causes: set[str] = set()  # that the log has named since it was last waited for
         self._unsteady = 0  # `Peers.unsteady`, as the log has it
 
     def own(self, hellos: Mapping[int, Hello], live: int, writes: Writes, now: float) -> Hello:
@@ -90,7 +94,7 @@ class Stragglers:
         """What to say of their length, and of their share of a second."""
         me, answers = self._settings.lane, self._settings.quorum.answers
         stood, synced = self._world.pause_seconds(now), self._world.long_sync_seconds(now)
-        self._is_the_disk = synced > stood
+        self._is_the_disk = not stood or synced > stood + _DISK_SECONDS_MORE
         if self._has_most_writes:  # these wait for it anyway, and votes would take more of its CPU
             return 0, 0
         said, pause, share = hellos[me], max(stood, synced), self._world.held_share(now)
@@ -117,15 +121,21 @@ class Stragglers:
         if (slow ^ peers.slower) >> me & 1:
             event = "disk.slower" if slow >> me & 1 else "disk.waited_for"
             self._world.report(f"{event} sync_ms={syncs[me] / 1000:g}")
-        if (far ^ peers.far) >> me & 1:
-            own = hellos[me]
-            cause = self._cause(own) if far >> me & 1 else None
-            micros = own.pause_micros if cause in ("disk", "pauses") else own.trip_micros
-            self._world.report(f"{_EVENTS[cause]}={micros // 1000}")
+        if (peers.far & ~far) >> me & 1:
+            self._causes.clear()
+            self._world.report(f"member.waited_for round_trip_ms={hellos[me].trip_micros // 1000}")
         peers.slower, peers.far, peers.ahead = slow, far, 0
         if far >> me & 1:
+            self._report_cause(hellos[me])
             most = int(_AHEAD_SHARE * self._settings.rounds_max)
             peers.ahead = min(trips[me] // _ROUND_MICROS, most)
+
+    def _report_cause(self, own: Hello) -> None:
+        """Each once: the first may not be the last, and two may take turns."""
+        if (cause := self._cause(own)) not in self._causes:
+            self._causes.add(cause)
+            micros = own.trip_micros if cause == "distance" else own.pause_micros
+            self._world.report(f"{_EVENTS[cause]}={micros // 1000}")
 
     def report_unsteady(self, unsteady: int) -> None:
         for lane in bits(unsteady ^ self._unsteady):

@@ -78,14 +78,45 @@ def test_it_is_waited_for_when_that_is_over():
     assert not any(cluster.driver(lane).replica.peers.far for lane in range(3))
 
 
-def test_syncs_that_are_long_now_and_then_count_as_pauses_but_the_disk_is_named():
-    class Uneven(Throttled):
-        def long_sync_seconds(self, lane):
-            return 0.08 * (lane == PAUSED)
+class Uneven(Throttled):
+    """By how much its timer is late, and how long its long syncs are."""
 
-    cluster = Uneven()
-    assert cluster.reports == ["disk.uneven sync_ms=80"]
+    def __init__(self, late, sync):
+        self.late, self.sync = late, sync
+        super().__init__()
+
+    def pause_seconds(self, lane):
+        return self.late * (lane == PAUSED)
+
+    def long_sync_seconds(self, lane):
+        return self.sync * (lane == PAUSED)
+
+
+@pytest.mark.parametrize(("late", "sync"), [(0, 20), (0, 80), (20, 80), (60, 150)])
+def test_syncs_that_are_long_now_and_then_count_as_pauses_but_the_disk_is_named(late, sync):
+    cluster = Uneven(late / 1000, sync / 1000)
+    assert cluster.reports == [f"disk.uneven sync_ms={sync}"]
     assert cluster.reasons() == [[], ["disk"], []]
+
+
+@pytest.mark.parametrize(("late", "sync"), [(21, 31), (42, 55), (56, 81)])
+def test_the_disk_is_not_blamed_for_syncs_during_which_the_process_stood_still(late, sync):
+    cluster = Uneven(late / 1000, sync / 1000)
+    assert cluster.reports == [f"member.paused pause_ms={sync}"]
+    assert cluster.reasons() == [[], ["pauses"], []]
+
+
+def test_the_log_names_each_cause_once_until_it_is_waited_for_again():
+    cluster = Uneven(0, 0.08)
+    for late, sync in [(0.08, 0), (0, 0.08), (0.08, 0), (0, 0), (0, 0.08)]:
+        cluster.late, cluster.sync = late, sync
+        cluster.run(0.3)
+    assert cluster.reports == [
+        "disk.uneven sync_ms=80",
+        "member.paused pause_ms=80",
+        "member.waited_for round_trip_ms=0",
+        "disk.uneven sync_ms=80",
+    ]
 
 
 def test_where_a_quorum_has_pauses_all_are_waited_for():
