@@ -177,3 +177,19 @@ def test_a_pause_after_a_sync_that_only_removed_segments_is_no_stall(monkeypatch
     cluster.run(3.0)
     cluster.write(0.1, size=5)
     assert cluster.reports == []
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_the_time_for_which_the_process_stood_still_amid_a_sync_is_not_the_disk_s(hangs):
+    cluster = Slowed()
+    cluster.ports[SLOW].takes = NEVER
+    cluster.write(0.1)
+    cluster.paused.add(SLOW)
+    cluster.run(10.0)
+    cluster.paused.clear()
+    cluster.run(0.1)  # the sync has stood still with it, and has yet to end
+    assert not cluster.driver(SLOW).stall.is_on
+    if not hangs:
+        cluster.ports[SLOW].takes = 0.0
+    cluster.run(2.5)
+    assert any(line.startswith("disk.stalled") for line in cluster.reports) == hangs
