@@ -1,12 +1,14 @@
 """Stock etcdctl's lease commands, and what it builds on leases, on both systems."""
 
 import re
-import signal
+import time
+from contextlib import ExitStack
 from typing import NamedTuple
 
 import pytest
 
 from tests.e2e.etcdctl import Answer, Both, Side
+from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -111,23 +113,23 @@ def test_leases_are_listed(both: Both) -> None:
 
 
 def test_an_abandoned_lease_goes_and_one_kept_alive_stays(both: Both) -> None:
-    abandoned, kept = Lease.grant(both, 1), Lease.grant(both, 2)
-    abandoned.run("put abandoned 1 --lease=ID")
-    kept.run("put kept 1 --lease=ID")
-    keepers = [
-        side.start(f"lease keep-alive {id_}")
-        for side, id_ in zip((both.etcd, both.racos), kept.ids, strict=True)
-    ]
-    try:
+    begun = time.monotonic()
+    with ExitStack() as keepers:
+        try:
+            kept = Lease.grant(both, 2)  # first: left alone, it would be the first to go
+            kept.run("put kept 1 --lease=ID")
+            for side, id_ in zip((both.etcd, both.racos), kept.ids, strict=True):
+                keeper = keepers.enter_context(side.start(f"lease keep-alive {id_}"))
+                keepers.callback(keeper.kill)
+                assert keeper.stdout is not None
+                assert keeper.stdout.readline().decode() == f"lease {id_} keepalived with TTL(2)\n"
+            Lease.grant(both, 1).run("put abandoned 1 --lease=ID")
+        finally:  # whatever has failed: by now a lease may have ended, and rightly so
+            assert_time(time.monotonic() - begun, 2.0, "to put keys on both leases, seconds")
         with both.watch("watch abandoned --rev=@1", lines=6) as watching:
             pass  # ends when both have seen the deletion
         assert watching.out[3] == "DELETE\n"
         assert both.run("get kept").out == "kept\n1\n"
-    finally:
-        for keeper in keepers:
-            keeper.send_signal(signal.SIGINT)
-            out, _ = keeper.communicate(timeout=20)
-            assert re.match(rb"lease \w+ keepalived with TTL\(2\)\n", out)
     kept.run("lease revoke ID")
 
 
