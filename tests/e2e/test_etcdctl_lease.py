@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.e2e.etcdctl import Answer, Both, Side
+from tests.e2e.etcdctl import Answer, Both, Side, read_lines
 from tests.timing import assert_time
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -121,8 +121,7 @@ def test_an_abandoned_lease_goes_and_one_kept_alive_stays(both: Both) -> None:
             for side, id_ in zip((both.etcd, both.racos), kept.ids, strict=True):
                 keeper = keepers.enter_context(side.start(f"lease keep-alive {id_}"))
                 keepers.callback(keeper.kill)
-                assert keeper.stdout is not None
-                assert keeper.stdout.readline().decode() == f"lease {id_} keepalived with TTL(2)\n"
+                assert read_lines(keeper, 1) == [f"lease {id_} keepalived with TTL(2)\n"]
             Lease.grant(both, 1).run("put abandoned 1 --lease=ID")
         finally:  # whatever has failed: by now a lease may have ended, and rightly so
             assert_time(time.monotonic() - begun, 2.0, "to put keys on both leases, seconds")
