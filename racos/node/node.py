@@ -297,6 +297,7 @@ class Node:
             lambda: self._data.room.is_short,
             self.fits,
             AutoDisarm(config.quota_auto_disarm, config.quota_backend_bytes),
+            lambda: self.driver.store.members.members.removed,
         )
 
     async def __aenter__(self) -> Node:

@@ -6,9 +6,12 @@ import pytest
 
 from cluster.stock import EtcdCluster
 from cluster.supervisor import LocalCluster
+from etcdshim.pb import rpc_pb2 as pb
+from etcdshim.pb.rpc_pb2_grpc import MaintenanceStub
 from tests.compat.endpoints import channel
 from tests.e2e.backups import etcdctl
 from tests.e2e.etcdctl import Both, Side
+from tests.mqtt.processes import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -92,3 +95,23 @@ def test_an_alarm_that_clears_itself() -> None:
                 if not side.run("put small x").code:
                     break
             assert etcdctl(one, "alarm", "list") == ""
+
+
+def test_an_alarm_that_comes_behind_the_removal_of_its_member_is_taken_back() -> None:
+    with LocalCluster(3) as cluster, channel(cluster.endpoint("n1")) as own:
+        one, maintenance = f"--endpoints={cluster.endpoint('n1')}", MaintenanceStub(own)
+        members = [
+            int(line.split(",")[0], 16) for line in etcdctl(one, "member", "list").splitlines()
+        ]
+        present = maintenance.Status(pb.StatusRequest()).header.member_id
+        removed = next(each for each in members if each != present)
+        etcdctl(one, "member", "remove", f"{removed:x}")
+        # The others stay: of a member that is there, and of one that a backup has brought along.
+        for member in (present, 7, removed):
+            maintenance.Alarm(pb.AlarmRequest(action="ACTIVATE", memberID=member, alarm="NOSPACE"))
+
+        def alarmed():
+            return {each.memberID for each in maintenance.Alarm(pb.AlarmRequest()).alarms}
+
+        wait_until(lambda: removed not in alarmed(), "the end of the alarm")
+        assert alarmed() == {present, 7}

@@ -4,7 +4,7 @@
 member cannot say.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Container
 from typing import NamedTuple
 
 from racos.mvcc.command import Alarm, AlarmKind, AlarmSwitch
@@ -23,7 +23,8 @@ class AutoDisarm(NamedTuple):
 
 class AlarmKeeper:
     """One per node. `propose` orders a command; nobody waits for what becomes of it. `fits` says
-    whether quota and disk allow so many bytes more, `is_short` whether the disk is full."""
+    whether quota and disk allow so many bytes more, `is_short` whether the disk is full. `removed`
+    gives the ids of former members."""
 
     __slots__ = (
         "_alarms",
@@ -33,6 +34,7 @@ class AlarmKeeper:
         "_is_short",
         "_own",
         "_propose",
+        "_removed",
         "_undecided",
     )
 
@@ -45,6 +47,7 @@ class AlarmKeeper:
         is_short: Callable[[], bool],
         fits: Callable[[int], bool],
         auto: AutoDisarm,
+        removed: Callable[[], Container[int]] = tuple,
     ) -> None:
         self._own = Alarm(own, AlarmKind.NOSPACE)
         self._alarms = alarms
@@ -53,6 +56,7 @@ class AlarmKeeper:
         self._is_short = is_short
         self._fits = fits
         self._auto = auto
+        self._removed = removed
         self._checked_at = -CHECK_SECONDS
 
     def hurry(self) -> None:
@@ -66,6 +70,7 @@ class AlarmKeeper:
         self._checked_at = now
         self._mind_corruption()
         self._mind_space()
+        self._mind_former_members()
 
     def _mind_corruption(self) -> None:
         """CORRUPT, of no member in particular, while states differ and no majority agrees."""
@@ -91,3 +96,9 @@ class AlarmKeeper:
             and self._fits(self._auto.quota_bytes // ROOM_SHARE)
         ):
             self._propose(AlarmSwitch(self._own, False))
+
+    def _mind_former_members(self) -> None:
+        """A removal ends its member's alarms, but one that was on its way may be decided behind it.
+        The store cannot drop that by itself: replicas of earlier versions would then differ."""
+        for alarm in [each for each in self._alarms() if each.member in self._removed()]:
+            self._propose(AlarmSwitch(alarm, False))
