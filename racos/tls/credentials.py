@@ -7,8 +7,10 @@ of which only some are replaced yet, are told once, and what was there before go
 import logging
 import os
 import ssl
+import time
 from collections.abc import Coroutine
 from datetime import UTC, datetime, timedelta
+from math import inf
 from typing import Any, NamedTuple
 
 from racos.tls.addresses import misplaced
@@ -26,6 +28,7 @@ from racos.tls.turnstile import Turnstile
 __all__ = ["Credentials"]
 
 _SOON = timedelta(days=14)
+_AGAIN_SECONDS = 1.0
 
 type _Signature = tuple[tuple[int, ...] | None, ...]
 
@@ -53,6 +56,7 @@ class Credentials:
         self._whose = whose  # "clients" or "peers", for the log
         self._protocols = protocols
         self._signature = _sign(settings.files())
+        self._again_at = inf  # when files that could not be used are tried once more
         self._loaded = self._load()
         self._tell("tls.loaded")
 
@@ -99,15 +103,19 @@ class Credentials:
 
     def _refresh(self) -> None:
         signature = _sign(self.settings.files())
-        if signature == self._signature:
+        is_new = signature != self._signature
+        if not is_new and time.monotonic() < self._again_at:
             return
-        self._signature = signature
+        self._signature, self._again_at = signature, inf
         try:
             self._loaded = self._load()
         except TlsFileError as error:
-            log.warning(
-                "tls.not_replaced for=%s %s; the former certificate goes on", self._whose, error
-            )
+            # The cause may pass while the files stay as they are: no descriptor was free, say.
+            self._again_at = time.monotonic() + _AGAIN_SECONDS
+            if is_new:
+                log.warning(
+                    "tls.not_replaced for=%s %s; the former certificate goes on", self._whose, error
+                )
         else:
             self._tell("tls.replaced")
 

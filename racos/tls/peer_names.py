@@ -3,10 +3,9 @@
 import ipaddress
 import ssl
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Any, cast
 
-from racos.tls.pem import TlsFileError, read_blocks
+from racos.tls.pem import TlsFileError, read_blocks, read_whole
 
 __all__ = ["common_name", "hosts", "is_for_host", "revoked_serials", "serials"]
 
@@ -63,7 +62,7 @@ def revoked_serials(path: str) -> frozenset[int]:
         if blocks:
             lists = [x509.load_pem_x509_crl(text.encode()) for text in blocks]
         else:
-            lists = [x509.load_der_x509_crl(Path(path).read_bytes())]
+            lists = [x509.load_der_x509_crl(read_whole(path))]
     except ValueError:
         raise TlsFileError(f"{path}: holds no certificate revocation list") from None
     return frozenset(entry.serial_number for each in lists for entry in each)

@@ -12,7 +12,15 @@ from typing import NamedTuple
 from racos.syscalls import memfd_create
 from racos.text import encoding_of
 
-__all__ = ["Block", "TlsFileError", "certificates", "load_pair", "private_key", "read_blocks"]
+__all__ = [
+    "Block",
+    "TlsFileError",
+    "certificates",
+    "load_pair",
+    "private_key",
+    "read_blocks",
+    "read_whole",
+]
 
 _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\s(.*?)-----END \1-----", re.DOTALL)
 _CERTIFICATES = ("CERTIFICATE", "X509 CERTIFICATE")
@@ -28,12 +36,17 @@ class Block(NamedTuple):
     text: str  # from BEGIN to END, as OpenSSL likes it
 
 
+def read_whole(path: str) -> bytes:
+    """Raises TlsFileError."""
+    try:
+        return Path(path).read_bytes()
+    except OSError as error:
+        raise TlsFileError(f"{path}: {_cause(error)}") from None
+
+
 def read_blocks(path: str) -> list[Block]:
     """The PEM blocks of a file, in order. Raises TlsFileError if it cannot be read."""
-    try:
-        data = Path(path).read_bytes()
-    except OSError as error:
-        raise TlsFileError(f"{path}: {(error.strerror or str(error)).lower()}") from None
+    data = read_whole(path)
     text = data.decode(encoding_of(data), "replace")
     blocks = []
     for match in _BLOCK.finditer(text):
@@ -61,17 +74,20 @@ def load_pair(context: ssl.SSLContext, cert_file: str, key_file: str) -> str:
     chain, key = certificates(cert_file), private_key(key_file)
     for own in chain:  # the one that belongs to the key has to be the first
         rest = [other for other in chain if other is not own]
-        with _as_file("".join((own, *rest, key))) as path:
-            try:
+        try:
+            with _as_file("".join((own, *rest, key))) as path:
                 context.load_cert_chain(path, password=_no_password)
-            except ssl.SSLError as error:
-                if error.reason != "KEY_VALUES_MISMATCH" and error.reason != "KEY_TYPE_MISMATCH":
-                    reason = _plain(error)
-                    raise TlsFileError(
-                        f"{cert_file} and {key_file}: damaged, or not usable: {reason}"
-                    ) from None
-            else:
-                return own
+        except ssl.SSLError as error:
+            if error.reason != "KEY_VALUES_MISMATCH" and error.reason != "KEY_TYPE_MISMATCH":
+                raise TlsFileError(
+                    f"{cert_file} and {key_file}: damaged, or not usable: {_plain(error)}"
+                ) from None
+        except OSError as error:
+            raise TlsFileError(
+                f"{cert_file}: cannot be given to OpenSSL through /proc/self/fd: {_cause(error)}"
+            ) from None
+        else:
+            return own
     raise TlsFileError(f"{key_file}: this key does not belong to the certificate in {cert_file}")
 
 
@@ -98,6 +114,10 @@ def _instead(blocks: list[Block]) -> str:
 
 def _no_password() -> str:
     return ""  # without this, OpenSSL asks on the terminal
+
+
+def _cause(error: OSError) -> str:
+    return (error.strerror or str(error)).lower()
 
 
 def _plain(error: ssl.SSLError) -> str:

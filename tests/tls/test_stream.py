@@ -3,6 +3,7 @@
 import asyncio
 import os
 import random
+import resource
 import socket
 import ssl
 from collections.abc import AsyncIterator
@@ -312,6 +313,28 @@ async def test_replaced_files_count_from_the_next_connection_on(
         with pytest.raises(OSError):
             await say(server.port, context, b"hello")
         assert "not trusted here" in await server.reason()
+
+
+@pytest.mark.parametrize("free", [0, 1])
+async def test_files_that_could_not_be_read_are_read_again(pki, caplog, monkeypatch, free) -> None:
+    """Else the former certificate would go on until it expires, though the files are good."""
+    monkeypatch.setattr("racos.tls.credentials._AGAIN_SECONDS", 0)
+    context = pki.client(*pki.issue("alice", ()))
+    async with serving(Credentials(pki.settings(), "clients")) as server:
+        _, first = await say(server.port, context, b"hello")
+        pki.issue("server")
+        caplog.clear()
+        limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+        os.close(lowest := os.open(os.devnull, os.O_RDONLY))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (lowest + free, limits[1]))
+        try:
+            assert server.credentials.accepting() is server.credentials.accepting()
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+        assert caplog.text.count("too many open files") == 1
+        _, second = await say(server.port, context, b"hello")
+        assert second["serialNumber"] != first["serialNumber"]
+        assert server.credentials.accepting() is server.credentials.accepting()
 
 
 async def test_versions_and_suites_are_those_of_the_flags(pki: Pki) -> None:
