@@ -1,6 +1,9 @@
-"""Names of hosts as people mistype them, such as 10.0..5."""
+"""Hosts as they are not meant: mistyped, such as 10.0..5, or in the notation of IPv6."""
 
+import asyncio
 import socket
+
+_MAPPED = "::ffff:"
 
 
 def check_host(host: str) -> None:
@@ -10,3 +13,13 @@ def check_host(host: str) -> None:
     except UnicodeError:
         why = "is no name of a host: a part of it is empty, too long or not allowed"
         raise socket.gaierror(socket.EAI_NONAME, why) from None
+
+
+def unmapped(address: str) -> str:
+    """10.0.0.5 for ::ffff:10.0.0.5, as a socket that serves both families calls it."""
+    return address.removeprefix(_MAPPED) if "." in address else address
+
+
+def other_end(transport: asyncio.BaseTransport) -> str:
+    """Its address, as certificates and people know it."""
+    return unmapped(str((transport.get_extra_info("peername") or ("unknown",))[0]))

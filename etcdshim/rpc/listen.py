@@ -15,13 +15,13 @@ from etcdshim.http2.server import BACKLOG, Server
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.burst import BurstCalls
 from etcdshim.rpc.prelude import Preludes
+from racos.listeners import Place, open_listener, places_of
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.stream import TlsStream
 from racos.unix_socket import listening, socket_path
 
-_WILDCARDS = ("0.0.0.0", "::")
-type _Address = tuple[str, int | None]  # host and port, or the path of a Unix socket
+type _Address = Place | str  # the latter is the path of a Unix socket
 _PROBES = 4  # may be lost but one
 _KEEPALIVE_SECONDS_MAX = 32767  # of Linux
 _log = logging.getLogger(__name__)
@@ -132,9 +132,9 @@ async def check(urls: Sequence[str]) -> None:
 
 
 async def _resolve(url: str) -> _Address:
-    """The one address a URL names: its first IPv4 address, as Go resolves listeners."""
+    """The one address that a URL names."""
     if path := socket_path(url):
-        return path, None
+        return path
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https"):
         raise ValueError(f"cannot listen on {url!r}: only http:// and https:// URLs are served")
@@ -144,46 +144,26 @@ async def _resolve(url: str) -> _Address:
         port = None
     if parts.hostname is None or port is None or parts.path not in ("", "/"):
         raise ValueError(f"cannot listen on {url!r}: it must be http://host:port")
-    loop = asyncio.get_running_loop()
     try:
-        found = await loop.getaddrinfo(parts.hostname, port, type=socket.SOCK_STREAM)
+        return (await places_of(parts.hostname, port))[0]
     except socket.gaierror as error:
         raise OSError(error.errno, f"listen tcp {parts.netloc}: {error.strerror}") from error
-    found.sort(key=lambda entry: entry[0] != socket.AF_INET)
-    return str(found[0][4][0]), port
 
 
 def _open(
     address: _Address, addresses: Sequence[_Address], backlog: int | None
 ) -> AbstractContextManager[socket.socket]:
     """A socket at one of these addresses, which listens if it has a `backlog`. Raises OSError in
-    words that name it.
-
-    A wildcard of either family means both, as with Go, unless the other family is served on the
-    same port by a socket of its own.
-    """
-    host, port = address
-    if port is None:
-        return listening(host, backlog)
-    is_v6 = ":" in host
-    is_both = host in _WILDCARDS and socket.has_dualstack_ipv6()
-    is_both &= all((":" in other) == is_v6 for other, same in addresses if same == port)
-    family = socket.AF_INET6 if is_both or is_v6 else socket.AF_INET
+    words that name it."""
+    if isinstance(address, str):
+        return listening(address, backlog)
+    places = [each for each in addresses if isinstance(each, Place)]
     try:
-        with ExitStack() as closing:
-            listener = closing.enter_context(socket.socket(family))
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            if family == socket.AF_INET6:
-                listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, not is_both)
-            listener.bind(("::" if is_both else host, port))
-            if backlog is not None:
-                listener.listen(backlog)
-            closing.pop_all()
-            return listener
+        return open_listener(address, places, backlog)
     except OSError as error:
         code = error.errno or errno.EIO
-        reason = os.strerror(code).lower()
-        raise OSError(code, f"listen tcp {_join(host, port)}: bind: {reason}") from error
+        name, reason = _join(address.host, address.port), os.strerror(code).lower()
+        raise OSError(code, f"listen tcp {name}: bind: {reason}") from error
 
 
 def _join(host: str, port: int) -> str:

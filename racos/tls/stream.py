@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, cast
 
+from racos.hosts import other_end
 from racos.tls.peer_names import common_name
 from racos.tls.reasons import TlsError, explain
 from racos.tls.turnstile import Turnstile
@@ -211,7 +212,7 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
         self._flush()
         problem = None
         if self._verify is not None:
-            problem = self._verify(self._ssl, _host(self._socket))
+            problem = self._verify(self._ssl, other_end(self._socket))
         if asyncio.iscoroutine(problem):
             self._socket.pause_reading()
             self._verdict = asyncio.get_running_loop().create_task(self._wait_for(problem))
@@ -293,7 +294,7 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
         self._is_closing = True
         self._failure = TlsError(reason)
         if self._refused is not None:
-            self._refused(_host(self._socket), reason)
+            self._refused(other_end(self._socket), reason)
         self._flush()
         if self._is_server and self._socket.can_write_eof():
             # Closed with words unread, the socket would be reset, and the alert might be lost.
@@ -321,7 +322,3 @@ def _pieces(parts: Iterable[Data]) -> Iterator[Data]:
             room -= len(rest)
     if joined:
         yield b"".join(joined)
-
-
-def _host(transport: asyncio.Transport) -> str:
-    return str((transport.get_extra_info("peername") or ("unknown",))[0])

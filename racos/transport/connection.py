@@ -12,7 +12,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import NamedTuple, cast
 
-from racos.hosts import check_host
+from racos.hosts import check_host, other_end
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
@@ -373,15 +373,15 @@ class Incoming(_Connection):
         self._decoder.limit = self._frame_bytes_max
 
     def _reject(self, error: Exception) -> None:
-        host = (self.transport.get_extra_info("peername") or ("unknown",))[0]
+        host = other_end(self.transport)
         if isinstance(error, Stranger) and error.urls:
             self._events.stranger(error.member_id, error.urls)
         if isinstance(error, Refused):
-            self._events.refused(str(host), str(error))
+            self._events.refused(host, str(error))
             self.transport.writelines(encode(refusal(str(error))))
             self.transport.close()
         else:
-            self._events.refused(str(host), f"sent bad bytes: {error}")
+            self._events.refused(host, f"sent bad bytes: {error}")
             self.transport.abort()
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from racos.listeners import stop_listening
+from racos.listeners import Place, open_listener, places_of, stop_listening
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -49,6 +49,7 @@ _BACKOFF_SECONDS_MAX = 0.5
 # A connection that held this long was good: the next loss is dialled again at once.
 _STABLE_SECONDS = 1.0
 _UNKNOWN_CONNECTIONS_MAX = 64  # accepted, hello not seen yet
+_BACKLOG = 100  # connections that wait to be accepted
 _CLOSE_SECONDS = 1.0
 
 _log = logging.getLogger(__name__)
@@ -121,7 +122,7 @@ class Mesh:
         self._origin = origin
         self._on_origin = on_origin
         self._tls = tls
-        self._listen = [(url, *parse_url(url)) for url in listen]
+        self._listen = {url: parse_url(url) for url in listen}
         self._peers = {
             other: Peer(other, urls, tls is not None)
             for other, urls in peers.items()
@@ -154,19 +155,30 @@ class Mesh:
 
     async def start(self) -> None:
         """Listen, and begin to dial. OSError names the url that cannot be listened on."""
-        loop = asyncio.get_running_loop()
-        for url, host, port, is_secure in self._listen:
-            accept = self._accept_secure if is_secure else self._accept
-            try:
-                server = await loop.create_server(accept, host, port)
-            except OSError as error:
-                await self.close()
-                reason = error.strerror or str(error)
-                raise OSError(error.errno, f"cannot listen for peers on {url}: {reason}") from None
-            self._servers.append(server)
+        places: dict[str, list[Place]] = {}
+        try:
+            for url, address in self._listen.items():
+                places[url] = await places_of(address.host, address.port)
+            firsts = [first for first, *_ in places.values()]
+            for url, (first, *_) in places.items():
+                await self._serve(url, first, firsts)
+        except OSError as error:
+            await self.close()
+            reason = (error.strerror or str(error)).lower()
+            raise OSError(error.errno, f"cannot listen for peers on {url}: {reason}") from None
+        for url, (_, *further) in places.items():
+            for place in further:
+                with suppress(OSError):  # containers without IPv6 know localhost as ::1, too
+                    await self._serve(url, place, firsts)
         self._is_started = True
         for peer in self._peers.values():
             self._start_dialer(peer, 0)
+
+    async def _serve(self, url: str, place: Place, beside: Iterable[Place]) -> None:
+        accept = self._accept_secure if self._listen[url].is_secure else self._accept
+        listener = open_listener(place, beside, _BACKLOG)
+        loop = asyncio.get_running_loop()
+        self._servers.append(await loop.create_server(accept, sock=listener, backlog=_BACKLOG))
 
     def _start_dialer(self, peer: Peer, way: int) -> None:
         task = asyncio.get_running_loop().create_task(

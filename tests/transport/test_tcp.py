@@ -25,6 +25,8 @@ CLUSTER = 0xC1
 MEMBERS = (0xA1, 0xA2, 0xA3)
 RESTORED = Self(CLUSTER, 1, MEMBERS[:2], origin=lambda _theirs: 7)
 
+needs_ipv6 = pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="needs IPv6")
+
 
 class Node:
     """A mesh and everything it told its owner."""
@@ -279,7 +281,7 @@ async def test_a_caller_that_may_be_a_new_member_is_refused_and_reported(
 
 async def test_a_strangers_garbage_disturbs_nobody(cluster: Cluster) -> None:
     first, second = await cluster.start(2)
-    port = int(second.mesh._listen[0][2])
+    (port,) = [address.port for address in second.mesh._listen.values()]
     writers = []
     for data in (b"GET / HTTP/1.1\r\n\r\n" + bytes(100), bytes(1000), encode(bytes(2000))[0]):
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -386,6 +388,78 @@ async def test_a_busy_address_is_named(cluster: Cluster) -> None:
     url = f"http://127.0.0.1:{ports[0]}"
     with pytest.raises(OSError, match=f"cannot listen for peers on {url}: .*in use"):
         await other.mesh.start()
+
+
+async def test_an_address_that_is_busy_leaves_the_others_free(cluster: Cluster) -> None:
+    ports = free_ports(2)
+    await cluster.add(Node(0, ports))
+    listen = [f"http://127.0.0.1:{port}" for port in reversed(ports)]
+    with pytest.raises(OSError, match="in use"):
+        await Node(1, ports, listen=listen).mesh.start()
+    await (await cluster.add(Node(1, ports))).wait_up(0)
+
+
+async def meet(listened: Sequence[str], called: str, **options: Any) -> None:
+    """Two members listen on those hosts, and find each other at this one."""
+    ports, scheme = free_ports(2), "https" if options.get("tls") else "http"
+    peers = {lane: [f"{scheme}://{called}:{port}"] for lane, port in enumerate(ports)}
+    listen = [[f"{scheme}://{host}:{port}" for host in listened] for port in ports]
+    first, second = (Node(at, ports, listen=listen[at], peers=peers, **options) for at in (0, 1))
+    async with contextlib.AsyncExitStack() as closing:
+        for node in (first, second):
+            await node.mesh.start()
+            closing.push_async_callback(node.mesh.close)
+        await first.wait_up(1)
+        await second.wait_up(0)
+        assert first.mesh.send(1, b"hello")
+        await second.wait(lambda: second.frames == [(0, b"hello", [])])
+
+
+@needs_ipv6
+@pytest.mark.parametrize("called", ["127.0.0.1", "[::1]"])
+@pytest.mark.parametrize(
+    "listened", [["0.0.0.0"], ["[::]"], ["[::0]"], ["0.0.0.0", "[::]"], ["[::1]", "0.0.0.0"]]
+)
+async def test_a_wildcard_serves_both_families(listened, called) -> None:
+    await meet(listened, called)
+
+
+async def test_an_address_of_ipv4_may_be_written_as_one_of_ipv6() -> None:
+    await meet(["[::ffff:127.0.0.1]"], "127.0.0.1")
+
+
+@needs_ipv6
+async def test_at_a_wildcard_a_stranger_is_named_as_people_know_it(cluster, caplog) -> None:
+    ports = free_ports(2)
+    await cluster.add(Node(0, ports, listen=[f"http://[::]:{ports[0]}"]))
+    reader, writer = await asyncio.open_connection("127.0.0.1", ports[0])
+    writer.write(b"no frame at all, and enough of it" * 4)
+    with contextlib.suppress(ConnectionResetError):
+        await asyncio.wait_for(reader.read(), 5)
+    await hang_up(writer)
+    assert "peer.rejected from=127.0.0.1 peer sent bad bytes" in caplog.text
+
+
+def localhost_is(monkeypatch, *addresses: str) -> None:
+    async def look_up(host, port, *_, **__):
+        hosts = addresses if host == "localhost" else [host]
+        return [socket.getaddrinfo(each, port, type=socket.SOCK_STREAM)[0] for each in hosts]
+
+    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", look_up)
+
+
+@needs_ipv6
+@pytest.mark.parametrize("called", ["127.0.0.1", "[::1]"])
+@pytest.mark.parametrize("listened", [["localhost"], ["localhost", "[::1]"]])
+async def test_all_addresses_of_localhost_are_served(monkeypatch, listened, called) -> None:
+    localhost_is(monkeypatch, "::1", "127.0.0.1", "127.0.0.1")
+    await meet(listened, called)
+
+
+async def test_an_address_of_localhost_that_the_machine_lacks_is_left_out(monkeypatch) -> None:
+    """As ::1 in a container without IPv6. This one is reserved for examples."""
+    localhost_is(monkeypatch, "2001:db8::1", "127.0.0.1")
+    await meet(["localhost"], "127.0.0.1")
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from racos.listeners import stop_listening
 from racos.tls.credentials import Credentials
 from racos.transport.handshake import Address
 from tests.tls.pki import Pki
-from tests.transport.test_tcp import Node, free_ports
+from tests.transport.test_tcp import Node, free_ports, meet, needs_ipv6
 
 RETRIES = 5  # and more, before the log is looked at
 
@@ -44,6 +44,14 @@ async def test_members_exchange_frames_of_any_size(pki: Pki) -> None:
         assert peer.round_trip is not None
     finally:
         await asyncio.gather(*(node.mesh.close() for node in nodes))
+
+
+@needs_ipv6
+@pytest.mark.parametrize("called", ["127.0.0.1", "[::1]"])
+@pytest.mark.parametrize("listened", ["0.0.0.0", "[::]"])
+async def test_at_a_wildcard_a_caller_has_the_address_of_its_certificate(pki, listened, called):
+    pki.issue("n", (called.strip("[]"),))
+    await meet([listened], called, tls=member(pki, "n"))
 
 
 @pytest.mark.slow
