@@ -336,6 +336,7 @@ class TestUrls:
             ("http://u@127.0.0.1:2379", "nothing but scheme, host and port"),
             ("http://example.org:2379", "expected IP in URL for binding"),
             ("http://127.0.0.1:2379,http://127.0.0.1:2379", "is given twice"),
+            ("http://127.0.0.1:2379,https://127.0.0.1:2379", "cannot share an address"),
         ],
     )
     def test_bad_urls_are_refused_naming_the_flag(self, url: str, text: str) -> None:

@@ -395,15 +395,17 @@ def _members(words: Iterable[str], joins: bool) -> Members:
 
 def _check_urls(flag: str, urls: Iterable[str], *, for_clients: bool = False) -> None:
     """Clients may also connect to the file of a Unix socket."""
-    seen = set()
+    seen: dict[tuple[str, int], str] = {}
     for url in urls:
         try:
             place = comparable(url) if not for_clients else _place(url)
         except ConfigError as error:
             raise ConfigError(f"{flag}: {error}") from None
         if place in seen and place[1] != 0:  # several free ports may be asked for
+            if tls.is_secure(url) != tls.is_secure(seen[place]):
+                raise ConfigError(f"{flag}: {url} and {seen[place]} cannot share an address")
             raise ConfigError(f"{flag}: {url} is given twice")
-        seen.add(place)
+        seen[place] = url
     if not seen:
         raise ConfigError(f"{flag} is empty: give at least one http://HOST:PORT")
 
