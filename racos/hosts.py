@@ -1,4 +1,4 @@
-"""Hosts as they are not meant: mistyped, such as 10.0..5, or in the notation of IPv6."""
+"""How hosts are written: by people, who mistype them (10.0..5), by sockets, and in messages."""
 
 import asyncio
 import socket
@@ -23,3 +23,7 @@ def unmapped(address: str) -> str:
 def other_end(transport: asyncio.BaseTransport) -> str:
     """Its address, as certificates and people know it."""
     return unmapped(str((transport.get_extra_info("peername") or ("unknown",))[0]))
+
+
+def with_port(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

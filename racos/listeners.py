@@ -25,7 +25,8 @@ class Place(NamedTuple):
 
 async def places_of(host: str, port: int) -> list[Place]:
     """Those of IPv4 first; etcd listens at the first one alone. Raises socket.gaierror."""
-    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    # Not the loop's: uvloop drops the interface of a link-local address.
+    found = await asyncio.to_thread(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
     places = [Place(unmapped(str(at[0])), port, *at[3:]) for *_, at in found]
     return sorted(dict.fromkeys(places), key=lambda place: place.is_ipv6)
 

@@ -15,6 +15,7 @@ from etcdshim.http2.server import BACKLOG, Server
 from etcdshim.rpc.asgi import GrpcApp
 from etcdshim.rpc.burst import BurstCalls
 from etcdshim.rpc.prelude import Preludes
+from racos.hosts import with_port
 from racos.listeners import Place, open_listener, places_of
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
@@ -102,7 +103,7 @@ def _is_secure(url: str) -> bool:
 
 def _name_of(listener: socket.socket) -> str:
     name = listener.getsockname()
-    return str(name) if listener.family == socket.AF_UNIX else _join(*name[:2])
+    return str(name) if listener.family == socket.AF_UNIX else with_port(*name[:2])
 
 
 def _secured(tls: Credentials, notices: RareLog, protocol: asyncio.Protocol) -> TlsStream:
@@ -162,9 +163,5 @@ def _open(
         return open_listener(address, places, backlog)
     except OSError as error:
         code = error.errno or errno.EIO
-        name, reason = _join(address.host, address.port), os.strerror(code).lower()
+        name, reason = with_port(address.host, address.port), os.strerror(code).lower()
         raise OSError(code, f"listen tcp {name}: bind: {reason}") from error
-
-
-def _join(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from racos.hosts import with_port
 from racos.listeners import Place, open_listener, places_of, stop_listening
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
@@ -364,7 +365,7 @@ class Mesh:
         member_id = self._member_ids[peer.lane]
         first = next(iter(peer.outgoing.values()), None)  # that this one is to join
         peer.attempts += 1
-        subject = f"lane={peer.lane} address={address.host}:{address.port}"
+        subject = f"lane={peer.lane} address={with_port(address.host, address.port)}"
         outgoing: Outgoing | None = None
         shaken = False
         try:
@@ -530,7 +531,9 @@ class Mesh:
                 self._tell_down(peer)
             else:
                 address = peer.reached_at[outgoing.way]
-                _log.info("peer.network_down lane=%d address=%s:%d", peer.lane, *address[:2])
+                _log.info(
+                    "peer.network_down lane=%d address=%s", peer.lane, with_port(*address[:2])
+                )
 
     def _end_outgoing(self, peer: Peer) -> None:
         self._end_detour(peer)

@@ -132,6 +132,16 @@ async def test_a_frame_for_a_member_goes_to_that_one(cluster):
         assert node.frames == [(0, b"%x" % id_, [])]
 
 
+@needs_ipv6
+async def test_the_log_keeps_an_address_of_ipv6_apart_from_its_port(cluster, caplog) -> None:
+    ports = free_ports(2)
+    urls = [f"http://{host}:{ports[1]}" for host in ("[::1]", "127.0.0.1")]
+    with caplog.at_level(logging.INFO):
+        await cluster.add(Node(1, ports))
+        await (await cluster.add(Node(0, ports, peers={1: urls}))).wait_up(1)
+    assert f"peer.unreachable lane=1 address=[::1]:{ports[1]} " in caplog.text
+
+
 @pytest.mark.parametrize("host", ["127.0..1", "a" * 64 + ".localhost"])
 async def test_a_mistyped_host_is_named_and_the_next_address_is_tried(cluster, caplog, host):
     ports, wrong = free_ports(2), f"http://{host}:1"
@@ -441,11 +451,13 @@ async def test_at_a_wildcard_a_stranger_is_named_as_people_know_it(cluster, capl
 
 
 def localhost_is(monkeypatch, *addresses: str) -> None:
-    async def look_up(host, port, *_, **__):
-        hosts = addresses if host == "localhost" else [host]
-        return [socket.getaddrinfo(each, port, type=socket.SOCK_STREAM)[0] for each in hosts]
+    real = socket.getaddrinfo
 
-    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", look_up)
+    def look_up(host, *more, **named):
+        hosts = addresses if host == "localhost" else [host]
+        return [entry for each in hosts for entry in real(each, *more, **named)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
 
 
 @needs_ipv6
