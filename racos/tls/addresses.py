@@ -1,9 +1,9 @@
 """Whether who dials comes from a place that its certificate names, as etcd asks of members."""
 
-import asyncio
-import socket
 from collections.abc import Iterable
+from contextlib import suppress
 
+from racos.lookups import addresses_of, name_of
 from racos.tls.peer_names import Certificate, hosts, is_for_host
 
 __all__ = ["misplaced"]
@@ -25,20 +25,12 @@ async def _is_at(address: str, names: Iterable[str]) -> bool:
     """Whether one of the names, of which some may begin with `*.`, is that of the address."""
     if not names:
         return False
-    loop = asyncio.get_running_loop()
-    try:
-        found, _ = await loop.getnameinfo((address, 0), socket.NI_NAMEREQD)
-    except OSError:
-        pass  # it has no name
-    else:
+    with suppress(OSError):  # it has no name
+        found = await name_of(address)
         if is_for_host({"subjectAltName": tuple(("DNS", name) for name in names)}, found):
             return True
     for name in names:
-        if not name.startswith("*"):
-            try:
-                entries = await loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-            except OSError, UnicodeError:  # the second: nobody can have that name
-                continue
-            if any(entry[4][0] == address for entry in entries):
+        with suppress(OSError):
+            if not name.startswith("*") and address in await addresses_of(name):
                 return True
     return False

@@ -7,12 +7,14 @@ itself may come back: see `racos.transport.twofold`.
 
 import asyncio
 import socket
+from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from struct import Struct
 from typing import NamedTuple, cast
 
-from racos.hosts import check_host, other_end
+from racos.hosts import other_end
+from racos.lookups import addresses_of
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
 from racos.tls.stream import TlsStream
@@ -68,6 +70,8 @@ _INFO_RTT = Struct("=68xI")
 _INFO_MIN_RTT = Struct("=148xI")
 _INFO_BACKLOG = Struct("=16xI4xI116xI80xI")
 _UNKNOWN = 0xFFFFFFFF
+
+_silent: deque[str] = deque(maxlen=64)  # addresses that gave no answer in time, the latest last
 
 
 class SameNetwork(OSError):
@@ -387,13 +391,32 @@ class Incoming(_Connection):
 
 async def dial(connection: asyncio.BaseProtocol, address: Address, tls: Credentials | None) -> None:
     """Until its handshakes have begun. Raises OSError or TlsError."""
-    check_host(address.host)
+    hosts = await addresses_of(address.host)
     protocol = connection
     if address.is_secure:
         if tls is None:
             raise TlsError("is reached by TLS only, and this member has no certificate for it")
         protocol = TlsStream(tls.dialling(), protocol, server_name=address.host, verify=tls.verify)
-    await asyncio.get_running_loop().create_connection(lambda: protocol, *address[:2])
+    await _connect(protocol, hosts, address.port)
+
+
+async def _connect(protocol: asyncio.BaseProtocol, hosts: Sequence[str], port: int) -> None:
+    """To the first of a name's addresses that answers. One that is silent takes all the caller's
+    time, so it comes last at the next attempt. Raises the first one's OSError."""
+    reason = None
+    for host in sorted(hosts, key=lambda host: _silent.index(host) if host in _silent else -1):
+        try:
+            await asyncio.get_running_loop().create_connection(lambda: protocol, host, port)
+        except OSError as error:
+            reason = reason or error.args
+        except asyncio.CancelledError:
+            with suppress(ValueError):
+                _silent.remove(host)
+            _silent.append(host)
+            raise
+        else:
+            return
+    raise OSError(*reason or ())
 
 
 def _tune(sock: socket.socket) -> None:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from racos.hosts import with_port
 from racos.listeners import Place, open_listener, places_of, stop_listening
+from racos.lookups import is_looked_up
 from racos.rarely import RareLog
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -386,7 +387,8 @@ class Mesh:
         except FrameError as error:
             self._tell_refused(f"{subject} peer sent bad bytes: {error}")
         except OSError as error:
-            reason = error.strerror or str(error) or "no answer in time"
+            whose = " from the name service" if is_looked_up(address.host) else ""
+            reason = error.strerror or str(error) or f"no answer{whose} in time"
             self._notices.tell(logging.INFO, subject, f"peer.unreachable {subject} {reason}")
             if outgoing is None:  # else the network has done its part
                 self._seek_detour(peer, address)
@@ -530,10 +532,8 @@ class Mesh:
             if not peer.outgoing:
                 self._tell_down(peer)
             else:
-                address = peer.reached_at[outgoing.way]
-                _log.info(
-                    "peer.network_down lane=%d address=%s", peer.lane, with_port(*address[:2])
-                )
+                address = with_port(*peer.reached_at[outgoing.way][:2])
+                _log.info("peer.network_down lane=%d address=%s", peer.lane, address)
 
     def _end_outgoing(self, peer: Peer) -> None:
         self._end_detour(peer)

@@ -199,17 +199,17 @@ async def test_who_is_not_read_from_is_held_back_and_loses_nothing(pki: Pki) -> 
 async def test_a_name_counts_that_leads_to_an_address_without_a_name(name, is_let_in, monkeypatch):
     """The names are this test's own: nobody is asked for them."""
 
-    async def name_of(_loop, _address, _flags):
+    def name_of(_address, _flags):
         raise socket.gaierror
 
-    async def addresses_of(_loop, host, _port, **_options):
+    def addresses_of(host, _port, **_options):
         known = {"n1.example": "10.0.0.1", "n2.example": "10.0.0.2", "*.example": "10.0.0.1"}
         if host not in known:
             raise socket.gaierror
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (known[host], 0))]
 
-    resolver = type("Resolver", (), {"getnameinfo": name_of, "getaddrinfo": addresses_of})()
-    monkeypatch.setattr(addresses, "asyncio", SimpleNamespace(get_running_loop=lambda: resolver))
+    monkeypatch.setattr(socket, "getnameinfo", name_of)
+    monkeypatch.setattr(socket, "getaddrinfo", addresses_of)
     certificate = {"subjectAltName": (("DNS", "gone.example"), ("DNS", name))}
     assert (await addresses.misplaced(certificate, "10.0.0.1") is None) == is_let_in
 
