@@ -66,7 +66,7 @@ class Credentials:
         return self._loaded.accepting
 
     def dialling(self) -> ssl.SSLContext:
-        """For a connection that is dialled now."""
+        """For a `TlsStream` that is dialled now."""
         self._refresh()
         return self._loaded.dialling
 
@@ -134,8 +134,8 @@ class Credentials:
             settings.client_cert_file or settings.cert_file,
             settings.client_key_file or settings.key_file,
         )
+        dialling.check_hostname = False  # `TlsStream` does, by etcd's rule
         if settings.is_self_signed:
-            dialling.check_hostname = False
             dialling.verify_mode = ssl.CERT_NONE
         else:
             self._trust(dialling, ssl.Purpose.SERVER_AUTH)

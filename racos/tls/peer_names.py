@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from racos.tls.pem import TlsFileError, read_blocks, read_whole
 
-__all__ = ["common_name", "hosts", "is_for_host", "revoked_serials", "serials"]
+__all__ = ["common_name", "hosts", "is_for_host", "mismatch", "revoked_serials", "serials"]
 
 type Certificate = dict[str, Any]  # as ssl decodes it; empty if none was checked
 
@@ -42,6 +42,19 @@ def is_for_host(certificate: Certificate, host: str) -> bool:
         allowed = {name.rstrip(".").lower() for name in names}
         return plain in allowed or (bool(parent) and f"*.{parent}" in allowed)
     return any(ipaddress.ip_address(address) == wanted for address in addresses)
+
+
+def mismatch(certificate: Certificate, host: str) -> str | None:
+    """The reason to refuse one that was called as this host; None if there is none.
+
+    OpenSSL's rule would refuse what etcd takes: a dot at the end, `*.racos-members`, or `_` beside
+    a wildcard. As there, the common name counts if there is no DNS name.
+    """
+    names, addresses = hosts(certificate)
+    by_subject = {"subjectAltName": () if names else (("DNS", common_name(certificate)),)}
+    if is_for_host(certificate, host) or is_for_host(by_subject, host):
+        return None
+    return f"has a certificate for {', '.join((*names, *addresses)) or 'no host'}, not for {host}"
 
 
 def serials(connection: ssl.SSLObject) -> list[int]:

@@ -63,7 +63,7 @@ def _complaint(error: ssl.SSLCertVerificationError) -> str:
     if error.verify_code == _EXPIRED:
         return "that has expired"
     if error.verify_code == _WRONG_PURPOSE:
-        return "that is not made for this end of a connection (extended key usage)"
+        return "that is not made for this end of a connection (key usage)"
     why = error.verify_message.rstrip(".")
     return f"that is not valid here: {why[:1].lower()}{why[1:]}"
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, Final, cast
 
 from racos.hosts import other_end
-from racos.tls.peer_names import common_name
+from racos.tls.peer_names import common_name, mismatch
 from racos.tls.reasons import TlsError, explain
 from racos.tls.turnstile import Turnstile
 
@@ -210,14 +210,20 @@ class TlsStream(asyncio.Transport, asyncio.Protocol):
             self._fail(explain(error))
             return False
         self._flush()
-        problem = None
-        if self._verify is not None:
-            problem = self._verify(self._ssl, other_end(self._socket))
+        problem = self._judge()
         if asyncio.iscoroutine(problem):
             self._socket.pause_reading()
             self._verdict = asyncio.get_running_loop().create_task(self._wait_for(problem))
             return False
         return self._admit(problem)
+
+    def _judge(self) -> str | Coroutine[Any, Any, str | None] | None:
+        """As `Verify`. Wherever a dialling end checks who has signed, it checks the name."""
+        called = self._ssl.server_hostname
+        is_checked = called is not None and self._ssl.context.verify_mode != ssl.CERT_NONE
+        if is_checked and (problem := mismatch(self._ssl.getpeercert() or {}, str(called))):
+            return problem
+        return None if self._verify is None else self._verify(self._ssl, other_end(self._socket))
 
     async def _wait_for(self, verdict: Coroutine[Any, Any, str | None]) -> None:
         problem = await verdict

@@ -251,28 +251,70 @@ async def test_plain_http_is_told_so_and_ports_may_be_tried(pki: Pki) -> None:
         assert await server.reason() == "speaks plain HTTP where TLS is wanted"
 
 
+class Caller(asyncio.Protocol):
+    def __init__(self) -> None:
+        self.ended = asyncio.get_running_loop().create_future()
+
+    def connection_made(self, transport: Any) -> None:
+        self._transport = transport
+        transport.write(b"hello")
+
+    def data_received(self, _data: bytes) -> None:
+        self._transport.close()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self.ended.set_result(error)
+
+
+async def call(server: Server, own: Credentials, name: str) -> Exception | None:
+    """What a member gets that expects that one there."""
+    caller = Caller()
+    stream = TlsStream(own.dialling(), caller, server_name=name)
+    await asyncio.get_running_loop().create_connection(lambda: stream, "127.0.0.1", server.port)
+    async with asyncio.timeout(5):
+        return await caller.ended
+
+
 async def test_the_dialling_end_learns_why_it_failed(pki: Pki, tmp_path: Path) -> None:
     other = Credentials(Pki(tmp_path / "other", "other").settings(), "peers")
-
-    class Caller(asyncio.Protocol):
-        def __init__(self) -> None:
-            self.ended = asyncio.get_running_loop().create_future()
-
-        def connection_made(self, transport: Any) -> None:
-            transport.write(b"hello")
-
-        def connection_lost(self, error: Exception | None) -> None:
-            self.ended.set_result(error)
-
     async with serving(Credentials(pki.settings(), "peers")) as server:
-        caller = Caller()
-        stream = TlsStream(other.dialling(), caller, server_name="127.0.0.1")
-        await asyncio.get_running_loop().create_connection(lambda: stream, "127.0.0.1", server.port)
-        async with asyncio.timeout(5):
-            error = await caller.ended
+        error = await call(server, other, "127.0.0.1")
         assert isinstance(error, TlsError)
         assert str(error) == "has a certificate of an authority that is not trusted here"
         assert "does not accept our certificate" in await server.reason()
+
+
+@pytest.mark.parametrize(
+    ("called", "subject", "made_for", "fits"),
+    [
+        ("a.example", "n", "A.example", True),
+        ("a.example.", "n", "a.example", True),
+        ("a.example.", "n", "a.example.", True),
+        ("é.example", "n", "xn--9ca.example", True),
+        ("a.b.example", "n", "*.b.example", True),
+        ("racos-0.racos-members", "n", "*.racos-members", True),
+        ("racos_0.my_net.example", "n", "*.my_net.example", True),
+        ("10.0.0.1", "n", "10.0.0.1", True),
+        ("fd00::1", "n", "fd00:0::1", True),
+        ("a.example", "a.example", "10.0.0.1", True),
+        ("a.example", "a.example", "b.example", False),
+        ("a.example", "n", "10.0.0.1", False),
+        ("a.example", "n", "*", False),
+        ("a", "n", "*", False),
+        ("b.example", "n", "*.b.example", False),
+        ("x.a.b.example", "n", "*.b.example", False),
+        ("ab.c.example", "n", "a*.c.example", False),
+        ("10.0.0.1", "10.0.0.1", "10.0.0.2", False),
+        ("10.0.0.1", "n", "*.0.0.1", False),
+    ],
+)
+async def test_who_is_called_has_a_certificate_for_that_host(pki, called, subject, made_for, fits):
+    pki.issue(subject, (made_for,))
+    async with serving(Credentials(pki.settings(subject), "peers")) as server:
+        error = await call(server, Credentials(pki.settings("caller"), "peers"), called)
+    assert server.names == (["caller"] if fits else [])
+    assert error is None if fits else isinstance(error, TlsError)
+    assert fits or str(error) == f"has a certificate for {made_for}, not for {called}"
 
 
 def swap(path: str, text: str) -> str:
