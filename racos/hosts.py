@@ -1,6 +1,5 @@
 """How hosts are written: by people, who mistype them (10.0..5), by sockets, and in messages."""
 
-import asyncio
 import socket
 
 _MAPPED = "::ffff:"
@@ -18,11 +17,6 @@ def check_host(host: str) -> None:
 def unmapped(address: str) -> str:
     """10.0.0.5 for ::ffff:10.0.0.5, as a socket that serves both families calls it."""
     return address.removeprefix(_MAPPED) if "." in address else address
-
-
-def other_end(transport: asyncio.BaseTransport) -> str:
-    """Its address, as certificates and people know it."""
-    return unmapped(str((transport.get_extra_info("peername") or ("unknown",))[0]))
 
 
 def with_port(host: str, port: int) -> str:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from racos.hosts import unmapped
 
-__all__ = ["Place", "open_listener", "places_of", "stop_listening"]
+__all__ = ["Place", "open_listener", "other_end", "places_of", "stop_listening"]
 
 _WILDCARDS = ("0.0.0.0", "::")
 
@@ -52,6 +52,11 @@ def open_listener(place: Place, beside: Iterable[Place], backlog: int | None) ->
             listener.listen(backlog)
         closing.pop_all()
         return listener
+
+
+def other_end(transport: asyncio.BaseTransport) -> str:
+    """Its address, as certificates and people know it."""
+    return unmapped(str((transport.get_extra_info("peername") or ("unknown",))[0]))
 
 
 async def stop_listening(servers: Iterable[asyncio.Server]) -> None:

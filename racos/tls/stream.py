@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, cast
 
-from racos.hosts import other_end
+from racos.listeners import other_end
 from racos.tls.peer_names import common_name, mismatch
 from racos.tls.reasons import TlsError, explain
 from racos.tls.turnstile import Turnstile

@@ -13,7 +13,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import NamedTuple, cast
 
-from racos.hosts import other_end
+from racos.listeners import other_end
 from racos.lookups import addresses_of
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
