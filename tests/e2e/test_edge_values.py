@@ -65,7 +65,7 @@ def test_after_extremes_in_every_field_all_members_answer_and_a_backup_is_whole(
         with Source(file) as source:
             revision = source.state().revision
         held = keys_at(members[1], revision)
-        assert revision > 100
+        assert revision > 80  # even if no lock or campaign got in within its short deadline
         for name in cluster.names:
             assert "internal_error" not in cluster.log_path(name).read_text()
     restored = LocalCluster(1)
