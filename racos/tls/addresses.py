@@ -31,6 +31,7 @@ async def _is_at(address: str, names: Iterable[str]) -> bool:
             return True
     for name in names:
         with suppress(OSError):
-            if not name.startswith("*") and address in await addresses_of(name):
+            known = () if name.startswith("*") else await addresses_of(name)
+            if address in [each.partition("%")[0] for each in known]:  # without the interface
                 return True
     return False

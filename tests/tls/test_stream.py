@@ -17,6 +17,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from racos.listeners import stop_listening
+from racos.lookups import addresses_of
 from racos.tls import addresses
 from racos.tls.credentials import Credentials
 from racos.tls.reasons import TlsError
@@ -214,6 +215,19 @@ async def test_a_name_counts_that_leads_to_an_address_without_a_name(name, is_le
     assert (await addresses.misplaced(certificate, "10.0.0.1") is None) == is_let_in
 
 
+async def test_a_name_counts_that_leads_to_a_link_local_address(monkeypatch) -> None:
+    def name_of(_address, _flags):
+        raise socket.gaierror
+
+    entry = (socket.AF_INET6, socket.SOCK_STREAM, 0, "", ("fe80::5", 0, 0, 2))
+    monkeypatch.setattr(socket, "getnameinfo", name_of)
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: [entry])
+    assert await addresses_of("n1.local") == ("fe80::5%2",)
+    certificate = {"subjectAltName": (("DNS", "n1.local"),)}
+    assert await addresses.misplaced(certificate, "fe80::5") is None
+    assert await addresses.misplaced(certificate, "fe80::6") is not None
+
+
 @pytest.mark.parametrize("host", ["a.example", "x.b.example", "10.0.0.9"])
 async def test_a_certificate_for_an_allowed_host_is_let_in(pki: Pki, host: str) -> None:
     allowed = pki.settings(allowed_hostnames=(host,))
@@ -377,6 +391,16 @@ async def test_files_that_could_not_be_read_are_read_again(pki, caplog, monkeypa
         _, second = await say(server.port, context, b"hello")
         assert second["serialNumber"] != first["serialNumber"]
         assert server.credentials.accepting() is server.credentials.accepting()
+
+
+def test_files_that_cannot_be_used_are_not_read_for_each_connection(pki, monkeypatch) -> None:
+    monkeypatch.setattr("racos.tls.credentials._AGAIN_SECONDS", 600)
+    settings = pki.settings()
+    credentials = Credentials(settings, "clients")
+    swap(settings.key_file, "not a key")
+    former = credentials.accepting()
+    monkeypatch.setattr(Path, "read_bytes", lambda path: pytest.fail(f"{path} is read again"))
+    assert credentials.accepting() is former
 
 
 async def test_versions_and_suites_are_those_of_the_flags(pki: Pki) -> None:
