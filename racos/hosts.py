@@ -1,5 +1,6 @@
 """How hosts are written: by people, who mistype them (10.0..5), by sockets, and in messages."""
 
+import ipaddress
 import socket
 
 _MAPPED = "::ffff:"
@@ -12,6 +13,14 @@ def check_host(host: str) -> None:
     except UnicodeError:
         why = "is no name of a host: a part of it is empty, too long or not allowed"
         raise socket.gaierror(socket.EAI_NONAME, why) from None
+
+
+def is_ip(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
 
 
 def unmapped(address: str) -> str:

@@ -7,17 +7,15 @@ question has a thread that nobody has to wait for, and is not asked twice at a t
 
 import asyncio
 import errno
-import ipaddress
 import socket
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextlib import suppress
 from math import inf
 from threading import Thread
 from typing import Final
 
-from racos.hosts import check_host
+from racos.hosts import check_host, is_ip
 
 __all__ = ["addresses_of", "is_looked_up", "name_of"]
 
@@ -61,10 +59,7 @@ _lookups: dict[tuple[_Question, str], _Lookup] = {}
 async def addresses_of(host: str) -> tuple[str, ...]:
     """At least one, in the order in which the system prefers them. Raises OSError."""
     check_host(host)
-    with suppress(ValueError):
-        ipaddress.ip_address(host)
-        return (host,)
-    return await _ask(_addresses, host)
+    return (host,) if is_ip(host) else await _ask(_addresses, host)
 
 
 async def name_of(address: str) -> str:

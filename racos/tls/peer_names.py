@@ -48,7 +48,7 @@ def mismatch(certificate: Certificate, host: str) -> str | None:
     """The reason to refuse one that was called as this host; None if there is none.
 
     OpenSSL's rule would refuse what etcd takes: a dot at the end, `*.racos-members`, or `_` beside
-    a wildcard. As there, the common name counts if there is no DNS name.
+    a wildcard. As in OpenSSL, the common name counts if there is no DNS name.
     """
     names, addresses = hosts(certificate)
     by_subject = {"subjectAltName": () if names else (("DNS", common_name(certificate)),)}

@@ -5,7 +5,6 @@ from its data directory if there is one; `NodeConfig` itself checks that its par
 however it was made.
 """
 
-import ipaddress
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
@@ -15,6 +14,7 @@ from urllib.parse import urlsplit
 
 from racos.core.engine import ENGINES, LANES, data_fragments_max
 from racos.core.read_leases import DRIFT_MAX
+from racos.hosts import is_ip
 from racos.node.settings import tls
 from racos.node.settings.clients import ClientAccess, access_of
 from racos.node.settings.flags import (
@@ -425,16 +425,8 @@ def _check_bindable(flag: str, urls: Iterable[str], *, for_clients: bool = False
         if for_clients and socket_path(url) is not None:
             continue
         host, _ = address(url)
-        if host != "localhost" and not _is_ip(host):
+        if host != "localhost" and not is_ip(host):
             raise ConfigError(f"{flag}: expected IP in URL for binding ({url})")
-
-
-def _is_ip(host: str) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 def comparable(url: str) -> tuple[str, int]:
