@@ -51,7 +51,7 @@ def test_after_extremes_in_every_field_all_members_answer_and_a_backup_is_whole(
     rng, file = random.Random(1), tmp_path / "backup.db"
     with LocalCluster(3) as cluster, ExitStack() as stack:
         members = [stack.enter_context(connected(each)) for each in cluster.endpoints()]
-        for _ in range(2000):
+        for _ in range(3000):  # enough even if no lock or campaign gets in within its deadline
             path, member = rng.choice(PATHS), rng.choice(members)
             request = request_for(path, rng)
             send(member, path, request)
@@ -65,7 +65,7 @@ def test_after_extremes_in_every_field_all_members_answer_and_a_backup_is_whole(
         with Source(file) as source:
             revision = source.state().revision
         held = keys_at(members[1], revision)
-        assert revision > 80  # even if no lock or campaign got in within its short deadline
+        assert revision > 100
         for name in cluster.names:
             assert "internal_error" not in cluster.log_path(name).read_text()
     restored = LocalCluster(1)
